@@ -47,6 +47,10 @@ class CpuBounds(Range):
     """The range of a CPU limit, and the rank with which its container gets and gives CPU."""
 
     job: bool = Field(False, description="true: nobody waits for it, so it yields to services of its priority")
+    peak: Millicores | None = Field(
+        None,
+        description="what a service's peaks need; no job of its priority gets that, and it does not step back",
+    )
     most_borrowed: Millicores | None = Field(
         None, description="set for a job that borrows idle CPU, which it gets up to this limit"
     )
@@ -157,6 +161,9 @@ class Permit(LongMessage):
     pinned: _Pinned = None
     kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
     for_peaks: Count | None = Field(None, description="the MiB of `ceiling` that only a memory peak takes")
+    for_queues: Count | None = Field(
+        None, description="the millicores above `ceiling` that a late service may use"
+    )
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
     )

@@ -248,6 +248,7 @@ class State:
             node_moves_cpu=node.moves_cpu(workload),
             node_moves_memory=node.moves_memory(workload),
             refusal=partial(node.refusal, workload, at),
+            others_hold_extra=partial(node.others_hold_extra, workload),
             stopped=workload.stopped,
             makes_way=workload.stopped and node.awaits_room,
             running_since=at if workload.stopped else workload.running_since,

@@ -146,6 +146,8 @@ class Planner:
         )
         if permit.for_peaks:
             plan["for_peaks"] = permit.for_peaks
+        if permit.for_queues:
+            plan["for_queues"] = permit.for_queues
         if permit.sets:
             plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
         if permit.protection:
@@ -355,7 +357,15 @@ def _permit(member: Member, bounds: InstantBounds, written: AbstractSet[str]) ->
 
 def _range(bounds: InstantBounds, name: str, *, is_written: bool) -> Range:
     own = bounds.cpu if name == CPU else bounds.memory
-    fields = {"rest", "need", "need_kind", "lowest", "lowest_for", *(["restore_after_s"] if name == CPU else ())}
+    fields = {
+        "rest",
+        "peak",
+        "need",
+        "need_kind",
+        "lowest",
+        "lowest_for",
+        *(["restore_after_s"] if name == CPU else ()),
+    }
     found = cast("Range", own.model_dump(mode="json", include=fields, exclude_none=True) if own else {})
     if not is_written:
         found["proposes"] = True

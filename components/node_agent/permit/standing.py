@@ -30,6 +30,7 @@ _NOT_STORED = {
     "held": None,
     "for_unlimited": None,
     "for_peaks": None,
+    "for_queues": None,
     "unlimited": None,
     "protection": None,
     "sets": None,

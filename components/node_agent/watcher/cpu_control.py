@@ -51,6 +51,18 @@ def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None =
     return Party(limit, floor, member["priority"], role, usage, "most_borrowed" in member)
 
 
+def _holder_party(holder: Holder, usage: Usage | None) -> Party:
+    lowest, peak = (
+        holder.lowest if holder.lowest < holder.floor else None,
+        range_of(holder.member, CPU).get("peak", 0),
+    )
+    return _party(holder.member, holder.limit, holder.floor, usage)._replace(lowest=lowest, peak=peak)
+
+
+def _was_recent(times: Mapping[Rank, float], above: Rank, now: float) -> bool:
+    return any(now - at < CALM_S for rank, at in times.items() if rank > above)
+
+
 class CpuControl:
     """Its methods raise OSError if the pool cannot be used."""
 
@@ -69,13 +81,15 @@ class CpuControl:
         """The containers that sleep have not run until `looked_at`."""
         self._short_at: dict[Rank, float] = {}
         """When a service of each rank was last held back by its limit."""
+        self._raised_at: dict[Rank, float] = {}
+        """When one last got more, or was proposed more."""
         self.moved_at: dict[str, float] = {}
-        """When the limit of each background job was last written."""
+        """When the limit of each background job was last lowered for a service, or given back."""
 
     @property
-    def short_at(self) -> float:
-        """When any service was last held back by its limit."""
-        return max(self._short_at.values(), default=-math.inf)
+    def raised_at(self) -> float:
+        """When any service last got more CPU."""
+        return max(self._raised_at.values(), default=-math.inf)
 
     def follow(self, plan: Plan, watched: Mapping[str, Watched]) -> bool:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
@@ -162,42 +176,38 @@ class CpuControl:
         return (other for other in lower if self._runs_on[one.key] & self._runs_on[other.key])
 
     def _raise(self, one: Watched, short: Shortage, wanted: int, purpose: Purpose, now: float) -> Iterator[Report]:
-        usage, is_need = cache(partial(self._usage, now=now)), purpose is Purpose.NEED
+        is_need, proposals = purpose is Purpose.NEED, self._pool.proposals
         taker = _party(one.member, short.limit, one.member["least"].get(CPU, 0))
-        if taker.role == "service" and not one.member.get("observed"):
+        taker = taker._replace(by_action=is_need or transfers.raises_by_action(one.member))
+        counts = taker.role == "service" and not one.member.get("observed")
+        if counts:
             self._short_at[taker.rank] = now
-        higher_at = (at for rank, at in self._short_at.items() if rank > taker.rank)
-        must_wait = taker.role == "job" and now - max(higher_at, default=-math.inf) < CALM_S
-        if must_wait and not is_need:
+        if taker.role == "job" and _was_recent(self._raised_at, taker.rank, now) and not is_need:
             return
-
-        def gives(holder: Holder) -> bool:
-            """A job gets no headroom that a service may need again before an action could return it."""
-            is_slow = range_of(holder.member, CPU).get("proposes") and holder.lowest == holder.floor
-            is_higher = holder.member.get("cpu_role") == "service" and _party(holder.member).rank > taker.rank
-            return not (taker.role == "job" and is_higher and (must_wait or is_slow))
-
-        def decide(budget: Budget, holders: Mapping[str, Holder]) -> Transfer:
-            neighbours = {
-                key: _party(it.member, it.limit, it.floor, usage(key))._replace(
-                    lowest=it.lowest if it.lowest < it.floor else None
-                )
-                for key, it in holders.items()
-                if gives(it)
-            }
-            offered = wanted if is_need else budget.permitted(one.key, wanted)
-            if offered <= short.limit:
-                return Transfer(offered, offered + 1, {})
-            return cpu_rule.transfer(
-                taker, short, offered, neighbours, lambda lowered: budget.having(lowered).attainable(one.key)
-            )
-
         wanted = self._beside_waiting(one, short, wanted, now, says_why=short.has_queue or is_need)
         if wanted <= short.limit:
             if is_need:
                 self._pool.propose(Change(one.key, CPU, short.limit, short.limit), purpose, now)
             return
-        for change in transfers.give_cpu(self._pool, one.key, decide, purpose, now, has_queue=short.has_queue):
+        usage = cache(partial(self._usage, now=now))
+        spared = taker.role == "job" and _was_recent(self._short_at, taker.rank, now)
+
+        def decide(budget: Budget, holders: Mapping[str, Holder]) -> Transfer:
+            neighbours = {key: _holder_party(it, usage(key)) for key, it in holders.items()}
+            if spared:
+                neighbours = {
+                    key: it for key, it in neighbours.items() if it.role == "job" or it.rank < taker.rank
+                }
+            if (offered := wanted if is_need else budget.permitted(one.key, wanted)) <= short.limit:
+                return Transfer(offered, offered + 1, {})
+            return cpu_rule.transfer(
+                taker, short, offered, neighbours, lambda lowered: budget.having(lowered).attainable(one.key)
+            )
+
+        changes = transfers.give_cpu(self._pool, one.key, decide, purpose, now, has_queue=short.has_queue)
+        if counts and (changes or proposals.is_urgent(one.key, CPU)):
+            self._raised_at[taker.rank] = now
+        for change in changes:
             if change.container_id == one.key:
                 one.cpu.raised(short, change.after, now)
                 one.due_at[CPU] = now + one.cpu.period_s
@@ -249,7 +259,9 @@ class CpuControl:
             return {}
 
         self._full_at |= dict.fromkeys(full, now)
-        for change in transfers.lower_cpu(self._pool, one.key, decide, now):
+        changes = transfers.lower_cpu(self._pool, one.key, decide, now)
+        self.moved_at |= dict.fromkeys(self._pool.proposals.limits(CPU, Purpose.ROOM), now)
+        for change in changes:
             self._relieved_at = now
             yield self.report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
 

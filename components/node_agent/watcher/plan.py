@@ -29,6 +29,7 @@ class Range(TypedDict, total=False):
 
     restore_after_s: float
     rest: int
+    peak: int
     need: int
     need_kind: str
     lowest: int
@@ -101,6 +102,8 @@ class Plan(TypedDict):
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
     for_peaks: NotRequired[int]
     """The memory within `ceiling` that only a peak takes."""
+    for_queues: NotRequired[int]
+    """The CPU above `ceiling` that a late service may use."""
     usable_cpu: NotRequired[int]
     """What the containers may use together. It is set if a member is `protected` or borrows."""
     usable_in_sets: NotRequired[dict[str, int]]

@@ -15,8 +15,9 @@ from components.node_agent.watcher.cpu_control import CpuControl
 from components.node_agent.watcher.law import loans, rest
 from components.node_agent.watcher.law.budget import Budget
 from components.node_agent.watcher.law.loans import Job, Part
+from components.node_agent.watcher.law.memory_rule import STEADY_S
 from components.node_agent.watcher.law.rest import CALM_S
-from components.node_agent.watcher.law.room import is_below_floor, turn
+from components.node_agent.watcher.law.room import OVERDRAWN_S, Lasting, is_below_floor, turn
 from components.node_agent.watcher.meters.cpu_meter import SPENT_SHARE, THROTTLED_SHARE
 from components.node_agent.watcher.meters.mean_usage import MeanUsage
 from components.node_agent.watcher.plan import CPU, MEMORY, Plan, range_of
@@ -47,17 +48,19 @@ class RangeControl:
         self._asked_at = {CPU: -math.inf, MEMORY: -math.inf}
         """When somebody last needed more of each resource."""
         self._read_at = -math.inf
-        self._cpu_may_not_fit = False
+        self._cpu_overdrawn_at: float | None = None
+        """Since when the CPU limits exceed the node; 0: that must be checked; None: they fit."""
+        self._in_sets = Lasting()
         self._usage = MeanUsage()
         self._borrowed_at: dict[str, float] = {}
 
     def follow(self, watched: Mapping[str, Watched]) -> None:
         """Take a new plan."""
-        self._watched, self._read_at, self._cpu_may_not_fit = watched, -math.inf, True
+        self._watched, self._read_at, self._cpu_overdrawn_at = watched, -math.inf, self._cpu_overdrawn_at or 0.0
 
     def asked_for_memory(self, now: float) -> None:
-        """Note that a peak has needed more."""
-        self._asked_at[MEMORY] = now
+        """Note that a peak has needed more. Its raises follow each other far faster than actions."""
+        self._asked_at[MEMORY] = max(self._asked_at[MEMORY], now - CALM_S + STEADY_S)
 
     def review(self, now: float) -> Iterator[Report]:
         """Apply all these rules, the most urgent first."""
@@ -97,19 +100,23 @@ class RangeControl:
         yield from self._reports(changes, one.key, now)
 
     def _make_room(self, name: str, now: float) -> Iterator[Report]:
-        plan = self._pool.plan
-        if any(name in member["owed"] for member in plan["members"].values()):
+        pool, keeps = self._pool, self._keeps_at(name, now)
+        if is_owed := any(name in member["owed"] for member in pool.plan["members"].values()):
             self._asked_at[name] = now
-        givers = [one for one in self._watched.values() if _may_give(one, name)]
-        is_due = name == MEMORY or self._cpu_may_not_fit or any("sets" in one.member for one in givers)
-        if givers and is_due:
-            gainer = _gainer(plan, name, now)
-            changes, fits = transfers.make_room(self._pool, name, gainer, self._keeps_at(name, now), now)
+        if not (givers := [one for one in self._watched.values() if _may_give(one, name)]):
+            return
+        if name == MEMORY or self._cpu_overdrawn_at is not None:
+            gainer, since = _gainer(pool.plan, name, now), self._cpu_overdrawn_at or now
+            in_use = is_owed or now - since >= OVERDRAWN_S
+            changes, fits = transfers.make_room(pool, name, gainer, keeps, now, in_use=in_use)
             if name == CPU:
-                self._cpu_may_not_fit = not fits
-            if changes or self._pool.proposals.limits(name, Purpose.ROOM):
+                self._cpu_overdrawn_at = None if fits else since
+            if changes or pool.proposals.limits(name, Purpose.ROOM):
                 self._asked_at[name] = now
             yield from self._reports(changes, gainer, now)
+        if any(one.member.get("parents" if name == MEMORY else "sets") for one in givers):
+            lasting = partial(self._in_sets.most, now) if name == CPU else lambda _key, fits: fits
+            yield from self._reports(transfers.make_room_inside(pool, name, lasting, keeps, now), None, now)
 
     def _fill(self, resting: list[Watched], name: str, now: float) -> Iterator[Report]:
         pool = self._pool
@@ -117,7 +124,7 @@ class RangeControl:
             self.displacing = set()
         if all((pool.limit(one.key, name) or math.inf) >= range_of(one.member, name)["rest"] for one in resting):
             return
-        is_calm = now - max(self._asked_at[name], self._cpu.short_at if name == CPU else -math.inf) >= CALM_S
+        is_calm = now - max(self._asked_at[name], self._cpu.raised_at if name == CPU else -math.inf) >= CALM_S
         changes = list[tuple[str, list[Change]]]()
         with pool.locked() as state:
             budget = self._for_rest(pool.planned(state, name, None, now), name)
@@ -180,7 +187,7 @@ class RangeControl:
                 counters[key] = cgroup.cpu()
         usage.add(counters, now)
         jobs = {one.key: job for one in borrowers if (job := self._job(one))}
-        period_s = loans.PERIOD_S if now - self._cpu.short_at >= CALM_S else loans.BUSY_PERIOD_S
+        period_s = loans.PERIOD_S if now - self._cpu.raised_at >= CALM_S else loans.BUSY_PERIOD_S
         for key, after in loans.loans(jobs, self._parts(jobs)).items():
             is_due = jobs[key].limit <= jobs[key].floor or now - self._borrowed_at[key] >= period_s
             if is_due and now - self._cpu.moved_at.get(key, -math.inf) >= loans.BUSY_PERIOD_S:

@@ -8,10 +8,10 @@ from components.node_agent.watcher.law import room
 from components.node_agent.watcher.law.budget import Budget, is_worth, rounded_down
 from components.node_agent.watcher.law.refusals import refusal_of
 from components.node_agent.watcher.law.room import Holder, Offer
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Need, State, Transfer, range_of
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Need, State, Transfer, range_of
 from components.node_agent.watcher.pool import Change, Pool, is_claimed
 from schemas.proposals import BASELINE_RANK, FLOOR_RANK, Purpose
-from schemas.room import SET_PREFIX, Bound
+from schemas.room import Bound
 
 Keeps = Callable[[str], int | None]
 """Returns the lowest limit that a container can do with at this moment; None: it can give nothing."""
@@ -136,6 +136,11 @@ def _refuse_memory(pool: Pool, budget: Budget, key: str, need: Need, now: float)
         pool.refusals.add(refusal_of(budget, key, found, limit, need.needed if is_short else None), limit, now)
 
 
+def raises_by_action(member: Member) -> bool:
+    """Whether a CPU raise is only proposed. That of a job is, because nobody waits for it."""
+    return member.get("cpu_role") == "job" or "proposes" in range_of(member, CPU)
+
+
 def give_cpu(
     pool: Pool,
     key: str,
@@ -153,12 +158,13 @@ def give_cpu(
         member, is_need = pool.plan["members"].get(key), purpose is Purpose.NEED
         if member is None or not (is_need or CPU in member["most"]) or (before := pool.limit(key, CPU)) is None:
             return []
-        # Nobody waits for a job, and a written raise could only tempt it to use what a service needs next.
-        by_action = is_need or member.get("cpu_role") == "job" or range_of(member, CPU).get("proposes")
+        by_action = is_need or raises_by_action(member)
         budget = pool.planned(state, CPU, key, now)
         if by_action and not is_need and (is_claimed(state, key, now) or pool.proposals.is_urgent(key, CPU)):
             return []
         own = before if pool.proposals.is_urgent(key, CPU) else _own_cpu(state, key, before, budget.allocated[key])
+        if is_need and has_queue:
+            budget = replace(budget, node=budget.node + pool.plan.get("for_queues", 0))
         taking = Taking(pool, state, budget.having({key: own}), lambda _key: None, now)
         wanted, smallest, lowered = decide(taking.budget, taking.holders(key, member["priority"]))
         for other, limit in lowered.items():
@@ -232,45 +238,45 @@ def serve(pool: Pool, key: str, name: str, need: int, keeps: Keeps, now: float) 
         return taking.changes
 
 
-def make_room(pool: Pool, name: str, gainer: str | None, keeps: Keeps, now: float) -> tuple[list[Change], bool]:
-    """Take raises back while the limits exceed the node, a pod, a slice or a set of processors.
+def make_room(
+    pool: Pool, name: str, gainer: str | None, keeps: Keeps, now: float, *, in_use: bool
+) -> tuple[list[Change], bool]:
+    """Take raises back while the limits, with what is owed, exceed the node. Also returns whether they fit now.
 
-    What is owed counts too. Returns the changes, and whether the limits fit the node now.
+    CPU that is `in_use` goes only as far as a late service may not have it, and not while a call may free some.
     """
     with pool.locked() as state:
         # With half the host's margin, the jitter of its usage does not take back what was just given.
         budget = pool.within_host(pool.planned(state, name, None, now), 0, margin_share=0.5)
-        taking = Taking(pool, state, budget, keeps, now)
-        if budget.free(None) < 0:
-            taking.take(None, 0, room.offers(name, taking.holders(None, BASELINE_RANK), BASELINE_RANK), gainer)
-        enclosed = "parents" if name == MEMORY else "sets"
-        members = (key for key, member in budget.members.items() if member.get(enclosed))
-        for key in sorted(members, key=lambda key: room.turn(budget.members[key]), reverse=True):
-            floor = pool.floor(state, key, name, now)
-            if floor and floor < taking.budget.allocated[key] and (most := _most_inside(taking.budget, key)):
-                kept = (keeps(key) or taking.budget.allocated[key]) if name == MEMORY else 0
-                taking.lower(key, max(floor, kept, rounded_down(name, most)), None)
+        taking = Taking(pool, state, budget.having(room.ended_loans(budget)), keeps, now)
+        if taking.budget.free(None) < 0:
+            holders = taking.holders(None, BASELINE_RANK)
+            taking.take(None, 0, room.offers(name, holders, BASELINE_RANK, in_use=False), gainer)
+            if name == CPU and in_use and not any(is_claimed(state, key, now) for key in budget.members):
+                taking.take(
+                    None, -pool.plan.get("for_queues", 0), room.offers(name, holders, BASELINE_RANK), gainer
+                )
         return taking.changes, taking.budget.free(None) >= 0
 
 
-def _most_inside(budget: Budget, key: str) -> int | None:
-    """The limit that fits a container's parents or sets; None: its present one does, within a tolerance.
+def make_room_inside(
+    pool: Pool, name: str, lasting: Callable[[str, int | None], int | None], keeps: Keeps, now: float
+) -> list[Change]:
+    """Take back the raises that no longer fit a pod, a slice or a set, because a neighbour's usage has grown.
 
-    A member that counts with its usage may have grown, so that a raise no longer fits beside it.
+    `lasting` gets the limit that would fit for a container, and returns the one that it should get.
     """
-    has, is_cpu = budget.allocated[key], budget.name == CPU
-
-    def most(margin_share: float) -> int:
-        rooms = replace(budget.capacity, margin_share=margin_share).in_parents(key)
-        return min(
-            (one.limit for one in rooms if not is_cpu or str(one.parent).startswith(SET_PREFIX)), default=has
-        )
-
-    return max(1, most(1)) if most(0 if is_cpu else 0.5) < has and not _is_borrowed(budget, key) else None
-
-
-def _is_borrowed(budget: Budget, key: str) -> bool:
-    return budget.name in budget.members[key]["counts_up_to"]
+    with pool.locked() as state:
+        taking = Taking(pool, state, pool.planned(state, name, None, now), keeps, now)
+        members = taking.budget.members
+        enclosed = (key for key, member in members.items() if member.get("parents" if name == MEMORY else "sets"))
+        for key in sorted(enclosed, key=lambda key: room.turn(members[key]), reverse=True):
+            floor, has = pool.floor(state, key, name, now), taking.budget.allocated[key]
+            is_raised = floor is not None and floor < has and name not in members[key]["counts_up_to"]
+            if (most := lasting(key, room.most_inside(taking.budget, key) if is_raised else None)) and floor:
+                kept = (keeps(key) or has) if name == MEMORY else 0
+                taking.lower(key, max(floor, kept, rounded_down(name, most)), None)
+        return taking.changes
 
 
 def step_back(pool: Pool, key: str, before: int, after: int, now: float) -> list[Change]:

@@ -102,9 +102,9 @@ def _update_involved(state: State, workloads: Collection[Workload], work: Work) 
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         if workload.reported is None and workload.awaits_run(work.at):
             continue  # it holds no capacity, and its record may stay for months
-        workload.has_missed = workload.has_missed and (not workload.has_metric or workload.rank.is_late)
         if workload.involved or workload.has_preallocation or workload.outgrown_mib or workload.rival:
             involved[workload] = _update_record(state, workload, work)
+        workload.has_missed = workload.has_missed and (not workload.has_metric or workload.rank.is_late)
     return involved
 
 

@@ -101,6 +101,8 @@ class Facts:
     """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
     refusal: Callable[[str], InstantRefusal | None] = lambda _name: None
     """Why the agent cannot raise a limit as far as the workload wants."""
+    others_hold_extra: Callable[[str], bool] = lambda _name: False
+    """Whether a neighbour has a raise of this limit, which it may give back."""
     stopped: bool = False
     makes_way: bool = False
     """Whether its container does not run, and a manual action on its node waits for capacity."""

@@ -7,7 +7,7 @@ from components.policy_manager.inputs.facts import Neighbourhood
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
-from schemas.capacity import allocation, margin, usable
+from schemas.capacity import allocation, kept_for_host, margin, reclaimable, usable
 from schemas.instant import (
     PASSED_MAX,
     PERMITTED_MAX,
@@ -23,6 +23,7 @@ from schemas.limits import (
     KERNEL_CPU_SHARES,
     KINDS,
     ROOMS,
+    Amount,
     is_lowest_weight,
     parse_cpuset,
     rooms,
@@ -95,7 +96,7 @@ class Node:
         }
 
     def refusal(self, workload: Workload, now: float, name: str) -> InstantRefusal | None:
-        """What the agent says stops a limit, unless the limit has passed that since. Its maximum is left out."""
+        """What the agent says stops a limit below its maximum, unless the limit has passed that since."""
         status, episode = self.answer, workload.record.episode
         listed = [*(status.refusals or ()), *(status.blocked or ())] if status else []
         listed += (
@@ -124,6 +125,20 @@ class Node:
         if is_enclosed or any(one.raises(name) for one in self.workloads.values()):
             return None
         return ROOMS[name].room(self.capacity.available.less(margin(self.capacity)))
+
+    def others_hold_extra(self, beside: Workload, name: str) -> bool:
+        """Whether another workload has a raise of this limit, which it may give back."""
+        return any(one.is_raised(name) for one in self.workloads.values() if one is not beside and one.runs)
+
+    def free_for_start(self, workload: Workload, name: str) -> int:
+        """What a container that does not run can get for its next start. No permit names it, so no agent is asked."""
+        if self.capacity is None or name not in ROOMS:
+            return LARGEST_QUANTITY
+        others = [one for one in self.demands.values() if one.workload_id != workload.name]
+        unused = (reclaimable(one.preallocated, one.extra.cpu, one.reclaimable_memory) for one in others)
+        holds = (held for holder, held in (self.capacity.yielding or {}).items() if holder != workload.name)
+        room = self.capacity.grantable + sum((*unused, *holds), Amount())
+        return ROOMS[name].room(room.less(self.capacity.allocated + kept_for_host(self.capacity)))
 
     @property
     def awaits_room(self) -> bool:

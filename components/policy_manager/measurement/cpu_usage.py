@@ -7,6 +7,7 @@ that it needs more than its limit.
 import math
 from collections import deque
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from components.common.measurement.peaks import Peaks
@@ -54,6 +55,28 @@ def _merge_newest(intervals: Sequence[Interval], seconds: float) -> Interval | N
     return None
 
 
+@dataclass(slots=True)
+class Backlog:
+    """The load of a container since its queue began to grow. Work is in millicore-seconds.
+
+    While it is throttled, it uses less than its load, and while it drains the queue, more. But it cannot have done
+    more work than has arrived. So 1 s at a limit of 200m and then 1 s of draining at 800m show a load of 500m.
+    """
+
+    since: float
+    until: float = math.inf
+    seconds: float = 0.0
+    work: float = 0.0
+    load: float = 0.0
+    """The highest mean usage since the queue began, in millicores."""
+
+    def add(self, millicores: float, seconds: float) -> None:
+        """Add a sample with this usage and this length."""
+        self.seconds += seconds
+        self.work += millicores * seconds
+        self.load = max(self.load, self.work / self.seconds)
+
+
 class CpuUsage:
     """The recent CPU usage of one container. Times are seconds on the journal's clock."""
 
@@ -71,6 +94,8 @@ class CpuUsage:
         self.busy_threads: int | None = None
         """The agent's newest count of the threads that always run or wait; None: it has not counted them."""
         self.peak_uses = Peaks()
+        self.backlog: Backlog | None = None
+        """That of its newest saturation."""
         self.first_at = math.inf
         """When its first sample came."""
         self._under_limit: deque[Interval] = deque(maxlen=round(tuning.SETTLED_S / tuning.CFS_PERIOD_S))
@@ -102,6 +127,11 @@ class CpuUsage:
             self._note_saturation(last, self.limit, signs)
         if self.limit and (last := self.newest or (self.last(0) if self.threads is None else None)):
             self._count_threads(last, self.limit, signs)
+        if self.saturated and not (self.backlog and self.backlog.until == math.inf):
+            self.backlog = Backlog(since=now - seconds)
+        if self.backlog and self.backlog.until == math.inf:
+            self.backlog.add(sample.usage.cpu, seconds)
+            self.backlog.until = now if self.saturated_since == math.inf else math.inf
 
     @property
     def newest(self) -> Interval | None:

@@ -120,8 +120,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
         return record
-    if not (episode.urgent or action.action_id.startswith(f"act-{episode.event_id}") or episode.steps):
-        return record  # the job only got back a limit that it had before, so there is nothing to judge
+    if not (episode.urgent or action.action_id.startswith(f"act-{cause.event_id}")):
+        return record  # the node has proposed this raise of a job, and no event waits for its verdict
     return _with_step(record, action, facts.now)
 
 

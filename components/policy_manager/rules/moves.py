@@ -19,7 +19,7 @@ from components.policy_manager.rules import lending, permit, weights
 from components.policy_manager.rules.permit import Ask
 from components.policy_manager.rules.plan import Declined, Move, Plan
 from components.policy_manager.rules.ranges import BORROWS, Part, cap, ceiling, ended_parts, floor
-from schemas.enums import CauseType, Reason
+from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.instant import Proposal
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED
@@ -85,9 +85,8 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
     fits = free is not None and wanted[0].limit - limit <= free and not (was_short or facts.refusal(name))
     if fits or (name == CPU_LIMIT and facts.borrows):
         return _as_move(facts, name, wanted[0])
-    if not _is_on_node(workload):  # `owed` in the permit makes room for it
-        part = wanted[0]._replace(limit=min(wanted[0].limit, limit + free)) if was_short and free else wanted[0]
-        return _as_move(facts, name, part)._replace(waits=True)
+    if not _is_on_node(workload):
+        return _raise_for_start(node, plan, name, wanted[0])
     part = next((one for one in wanted if one.cause is not CauseType.PERF), wanted[0])
     has_queue = name == CPU_LIMIT and facts.late and (facts.saturated or facts.episode.is_saturated)
     kind = NeedKind.FLOOR if part.cause is not CauseType.PERF else NeedKind.QUEUE if has_queue else None
@@ -98,6 +97,16 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
         return _as_move(facts, name, part._replace(limit=min(part.limit, proposal.after)))._replace(waits=True)
     is_silent = workload.asked_at is not None and facts.now - workload.asked_at >= ANSWER_S
     return _as_move(facts, name, part) if is_silent or (node.permit and node.permit.problem) else None
+
+
+def _raise_for_start(node: Node, plan: Plan, name: str, wanted: Part) -> Move | None:
+    """The raise of a container that does not run. `owed` in the permit makes room for it."""
+    limit, kind = plan.facts.limits[name], ROOMS[name]
+    if kind.exceeds(most := min(wanted.limit, limit + node.free_for_start(plan.workload, name)), limit):
+        return _as_move(plan.facts, name, wanted._replace(limit=most))._replace(waits=True)
+    text = f"needs {kind.show(wanted.limit - limit)} {kind.lack}, node {node.name} is full"
+    plan.declined[name] = Declined(text, kind.shortage or Reason.OVERLOADED, EventOutcome.REJECTED)
+    return None
 
 
 def _is_on_node(workload: Workload) -> bool:

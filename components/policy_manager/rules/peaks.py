@@ -28,10 +28,12 @@ def remember(facts: Facts) -> Record:
 
 
 def _present_need(facts: Facts) -> int:
-    """It is 0 while the usage says nothing of a peak: in a start, a saturation, a backlog, or a useless raise."""
-    record, cpu = facts.record, facts.usage.cpu
-    since = max(record.useless_until, facts.running_since + tuning.STARTUP_WORK_S, cpu.saturated_at)
-    is_steady = facts.now - since > tuning.MEAN_S and facts.cpu_use(tuning.MEAN_S) is not None
-    if not is_steady or facts.starting or facts.late or CPU_LIMIT in facts.episode.given_up:
+    """It is 0 while the usage says nothing of a peak: in a start, a saturation, or a raise that was useless."""
+    cpu, since = facts.usage.cpu, max(facts.record.useless_until, facts.running_since + tuning.STARTUP_WORK_S)
+    if facts.starting or facts.late or CPU_LIMIT in facts.episode.given_up or not facts.sampled:
         return 0
-    return min(facts.limits[CPU_LIMIT], round(cpu.use * tuning.MARGIN * 100 / facts.policy.cpu_percent))
+    is_steady = facts.now - max(since, cpu.saturated_at) > tuning.MEAN_S and facts.cpu_use(tuning.MEAN_S)
+    load, backlog = cpu.use if is_steady else 0, cpu.backlog
+    if backlog and backlog.since > since and 0 <= facts.now - backlog.until < tuning.DRAIN_S:
+        load = max(load, backlog.load)  # the peak may have ended before its queue
+    return min(facts.limits[CPU_LIMIT], round(load * tuning.MARGIN * 100 / facts.policy.cpu_percent))

@@ -131,7 +131,10 @@ def _cpu(facts: Facts, fields: dict[str, Any], *, is_second: bool) -> tuple[CpuB
     if facts.has_loan and not facts.policy.observe:
         return CpuBounds(job=True, most_borrowed=ceiling(facts, CPU_LIMIT).limit), least
     return CpuBounds(
-        job=is_second or not facts.service, restore_after_s=returns_after_s(facts, CPU_LIMIT), **fields
+        job=is_second or not facts.service,
+        peak=facts.peak_need or None,
+        restore_after_s=returns_after_s(facts, CPU_LIMIT),
+        **fields,
     ), least
 
 

@@ -25,11 +25,8 @@ def mark_raises(facts: Facts) -> Record:
     for name, mark in facts.record.marks.items():
         if name in facts.limits and mark.limit > facts.baseline(name) and not why_not_preallocated(facts, name):
             is_over = facts.record.episode is None and facts.now - facts.record.raised_at >= tuning.SETTLED_S
-            earned = (
-                min(mark.earned, facts.baseline(name))
-                if is_over and mark.limit <= target(facts, name)
-                else mark.earned
-            )
+            is_needed = mark.earned > facts.baseline(name) and not (is_over and mark.limit <= target(facts, name))
+            earned = mark.earned if is_needed else facts.baseline(name)
             if not mark.preallocated or earned != mark.earned:
                 marked[name] = replace(mark, preallocated=True, earned=earned)
     return facts.record.with_marks(**marked) if marked else facts.record

@@ -137,7 +137,9 @@ def ended_parts(facts: Facts, name: str) -> Iterator[Part]:
         return
     if mark.cause in _TEMPORARY and not facts.has_preallocation(name):
         yield Part(own, mark.cause, _TEMPORARY[mark.cause])
-    if mark.preallocated and (why := why_not_preallocated(facts, name)) and name not in facts.episode.given_up:
+    # The hold of a container with `reclaim = false` yields nothing, so it must not include preallocation.
+    why = "it does not run" if facts.stopped and not facts.policy.reclaim else why_not_preallocated(facts, name)
+    if mark.preallocated and why and name not in facts.episode.given_up:
         yield Part(max(own, used_preallocation(facts, name)), CauseType.RESTORE, why)
 
 

@@ -335,7 +335,8 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
     """Whether it is too early for a verdict: another raise is possible, a queue drains, or a cache still fills."""
     episode = facts.episode
     for name in episode.short - episode.given_up:
-        can_have = name not in episode.denied and not facts.need(name) and facts.refusal(name) is None
+        is_denied = name in episode.denied or facts.need(name) or facts.refusal(name)
+        can_have = not is_denied or facts.others_hold_extra(name)
         if can_have and facts.limits[name] < ceiling(facts, name, by_threads=True).limit:
             return True
     only_waits = facts.node_moves_cpu and episode.short == {WEIGHT} and reading.is_app_metric

@@ -22,7 +22,7 @@ from schemas.resources import NodeCapacity
 
 VALID_S: Final = 60.0
 """PolicyManager renews a permit four times within this time."""
-MARGIN_STEP_MIB: Final = 16
+MARGIN_STEP_MIB, MARGIN_STEP_CPU = 16, 50
 """The margin moves with each report. It is rounded down to this, so that the permit seldom changes."""
 _ONLY_SIZE: Final = {"allocated": None, "pinned": None}
 
@@ -82,6 +82,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         pinned=requested.request.pinned,
         kept_for_host=kept_for_host(capacity).memory or None,
         for_peaks=_for_peaks(capacity) or None,
+        for_queues=margin(capacity).cpu // MARGIN_STEP_CPU * MARGIN_STEP_CPU or None,
         host_margin=capacity.host_margin,
         held=largest(held),
         for_unlimited=None if for_unlimited == Amount() else for_unlimited,

@@ -16,8 +16,8 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
    raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
-6. A job is raised in the same way, at a rank below the services of its priority. Each step is an action, so it
-   takes none that is small. It gets nothing while a higher rank was short within the last seconds.
+6. A job is raised in the same way, at a rank below the services of its priority. Those services keep what their
+   peaks and bursts need, and give nothing while one of them is short. After a raise of theirs, it waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.
@@ -39,7 +39,7 @@ SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 BURST_MARGIN: Final = 2.0
 """Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
 SERVICE_SLACK: Final = 0.375
-"""Against a job, a service keeps this share more than it uses. Its usage then shows no shortage."""
+"""Against a job or an event's bursts, a service keeps this share more than it uses, and so shows no shortage."""
 DRAIN_FACTOR: Final = 1.25
 """A lasting queue gets this multiple of the demand that it has shown, so that it also drains."""
 WAITING_SHARE: Final = 0.15
@@ -61,6 +61,10 @@ class Party(NamedTuple):
     usage: Usage | None = None
     """None: it has nothing unused, or that is not known."""
     borrows: bool = False
+    by_action: bool = False
+    """Whether its raise is an action. It then takes no small steps."""
+    peak: int = 0
+    """What its peaks need, if it is a service."""
     lowest: int | None = None
     """Set if it lends to the container that asks, down to this limit."""
 
@@ -82,7 +86,7 @@ def transfer(
     step, is_long = smallest_worthwhile_limit(taker.limit), short.throttled_s >= LASTS_S
     usable = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
     is_job = taker.role == "job"
-    smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long and not is_job else step)
+    smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long and not taker.by_action else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
@@ -92,9 +96,11 @@ def transfer(
         is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
         is_burst &= not short.is_guess
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
-        share = SERVICE_SLACK if is_job and other.role == "service" else WORTH
-        slack = max(share * other.usage.mean, target - short.usage)
+        is_polite = other.role == "service" and (is_job or (taker.by_action and not short.has_queue))
+        slack = max((SERVICE_SLACK if is_polite else WORTH) * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
+        if is_job and other.rank > taker.rank and other.role == "service":
+            keeps = math.ceil(max(keeps, other.peak, other.usage.busiest_lately))
         has_won = other.usage.was_throttled and other.priority > taker.priority
         return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else max(other.floor, keeps)
 
@@ -120,7 +126,7 @@ def transfer(
         (not short.is_guess and any(one.lowest for one in neighbours.values()), of_lenders, usable, usable),
         (not short.is_guess, of_jobs, usable, usable),
         (short.lasts, of_lower_ranks, step, needed),
-        (is_long, of_equals, step, usable if is_job else step),
+        (is_long, of_equals, step, usable if taker.by_action else step),
     ):
         if applies and limit < min(enough, usable):
             rules += (rule,)

@@ -12,7 +12,8 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from components.node_agent.watcher.law.budget import Budget, rounded_up
+from components.node_agent.watcher.law.budget import Budget
+from components.node_agent.watcher.law.cpu_rule import SMALLEST_CHANGE
 from components.node_agent.watcher.law.room import Holder, Offer, turn
 from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
 
@@ -40,9 +41,9 @@ class SlowReturn:
         `busiest` is the usage in the busiest period since the last call.
         """
         own = range_of(member, CPU)
-        rest = max(member["least"].get(CPU) or own.get("lowest", limit), own.get("rest", 0))
-        lower = max(rest, min(limit - rounded_up(CPU, 2 * limit // 100 + 11), math.ceil(limit / member["factor"])))
-        lower = rest if lower < rest * (1 + WORTH) and limit < rest * member["factor"] else lower
+        rest = max(member["least"].get(CPU) or own.get("lowest", limit), own.get("rest", 0), own.get("peak", 0))
+        lower = max(rest, min(limit - SMALLEST_CHANGE, math.ceil(limit / member["factor"])))
+        lower = rest if lower < rest + SMALLEST_CHANGE else lower
         if limit != self._limit or busiest > CPU_SUFFICES * lower:
             self._limit, self._needed_at = limit, now
         return lower if lower < limit and now - self._needed_at >= own.get("restore_after_s", math.inf) else None

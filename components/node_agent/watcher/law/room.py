@@ -1,7 +1,7 @@
 """Who gives when a limit does not fit, for all but a CPU limit that holds its container back. Pure.
 
-1. Unused raises go first, the largest first. For a baseline or a floor, a loan that has ended goes before
-   those, and then preallocation, in the reverse order in which it was handed out.
+1. Unused raises go first, the largest first. For a baseline or a floor, preallocation goes before those, in the
+   reverse order in which it was handed out.
 2. Then lenders give the unused part of their baselines, to the same or a higher priority.
 3. For a baseline, a floor or a manual action, CPU that is in use follows, from the lowest rank up. Memory that is
    in use is never taken.
@@ -10,11 +10,16 @@
 
 import math
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from dataclasses import replace
+from typing import Final, NamedTuple
 
-from components.node_agent.watcher.law.budget import Budget, rounded_down, rounded_up
+from components.node_agent.watcher.law.budget import STEP, Budget, rounded_down, rounded_up
 from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
 from schemas.proposals import BASELINE_RANK, FLOOR_RANK, NeedKind
+from schemas.room import SET_PREFIX
+
+OVERDRAWN_S: Final = 0.9
+"""CPU that is in use goes only when the limits have not fitted for this long. An action may be about to mend that."""
 
 
 class Holder(NamedTuple):
@@ -60,18 +65,17 @@ def turn(member: Member) -> tuple[int, str]:
     return -member["priority"], member["name"]
 
 
-def offers(name: str, holders: Mapping[str, Holder], rank: int) -> Iterator[Offer]:
-    """Who gives to a container of this rank, in order."""
+def offers(name: str, holders: Mapping[str, Holder], rank: int, *, in_use: bool = True) -> Iterator[Offer]:
+    """Who gives to a container of this rank, in order. Without `in_use`, rule 3 is left out."""
     by_rank = sorted(holders.items(), key=lambda one: (one[1].member["priority"], _is_service(one[1].member)))
     if rank >= BASELINE_RANK:
-        yield from ((key, one.floor) for key, one in by_rank if name == CPU and _has_ended_loan(one.member))
         resting = (one for one in holders.items() if range_of(one[1].member, name).get("rest", 0) > one[1].floor)
         for key, one in sorted(resting, key=lambda one: turn(one[1].member), reverse=True):
             yield key, one.unused_above
     for key, one in sorted(holders.items(), key=lambda one: one[1].unused_above - one[1].limit):
         yield key, one.unused_above
     yield from ((key, max(one.lowest, one.keeps)) for key, one in by_rank if name in one.member["least"])
-    if name == CPU and rank >= BASELINE_RANK:
+    if name == CPU and rank >= BASELINE_RANK and in_use:
         yield from ((key, one.floor) for key, one in by_rank)
     yield from ((key, one.lowest) for key, one in by_rank if name not in one.member["least"])
 
@@ -82,12 +86,45 @@ def given(budget: Budget, taker: str | None, more: int, offer: Offer) -> int | N
     lowest = rounded_up(budget.name, offer[1])
     if free >= more or lowest >= has or budget.having({key: lowest}).free(taker) <= free:
         return None
-    return max(lowest, rounded_down(budget.name, has - max(more - free, math.ceil(WORTH * has))))
+    # A smaller step would soon need another. Preallocation gives less, or the rest would be handed out again.
+    step = WORTH / 2 if "rest" in range_of(budget.members[key], budget.name) else WORTH
+    return max(lowest, rounded_down(budget.name, has - max(more - free, math.ceil(step * has))))
+
+
+def most_inside(budget: Budget, key: str) -> int | None:
+    """The limit that fits a container's pod, slice or sets; None: its present one does, within a tolerance."""
+    has, is_cpu = budget.allocated[key], budget.name == CPU
+
+    def most(margin_share: float) -> int:
+        rooms = replace(budget.capacity, margin_share=margin_share).in_parents(key)
+        return min(
+            (one.limit for one in rooms if not is_cpu or str(one.parent).startswith(SET_PREFIX)), default=has
+        )
+
+    is_too_high = most(0) + STEP[CPU] < has if is_cpu else most(0.5) < has
+    return max(1, most(0 if is_cpu else 1)) if is_too_high else None
+
+
+class Lasting:
+    """The usage in a set of processors jitters. So a raise goes back only as far as it has not fitted for a while."""
+
+    def __init__(self) -> None:
+        self._too_high: dict[str, tuple[float, int]] = {}
+
+    def most(self, now: float, key: str, fits: int | None) -> int | None:
+        """Note the limit that fits now. Returns the one that the container should get; None: it keeps its own."""
+        since, highest = self._too_high.pop(key, (now, 0))
+        if fits is not None and now - since < OVERDRAWN_S:
+            self._too_high[key] = (since, max(highest, fits))
+        return max(highest, fits) if fits is not None and key not in self._too_high else None
 
 
 def _is_service(member: Member) -> bool:
     return member.get("cpu_role") == "service"
 
 
-def _has_ended_loan(member: Member) -> bool:
-    return "most_borrowed" in member and CPU not in member["counts_up_to"]
+def ended_loans(budget: Budget) -> dict[str, int]:
+    """The floors of the jobs that may no longer borrow. An action is about to lower them."""
+    members = budget.members.items() if budget.name == CPU else ()
+    ended = ((key, one) for key, one in members if "most_borrowed" in one and CPU not in one["counts_up_to"])
+    return {key: min(budget.allocated[key], one["least"][CPU]) for key, one in ended}

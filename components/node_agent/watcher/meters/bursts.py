@@ -7,6 +7,7 @@ from typing import Final
 BURSTS_S: Final = 60.0
 """Bursts and peaks are remembered for this long."""
 SLOT_S: Final = 20.0
+LATELY_S: Final = 2.0
 LONGEST_BURST_S: Final = 2.0
 """A container that needs more than its floor for longer has a peak."""
 
@@ -20,6 +21,8 @@ class Bursts:
         self._bursts_at = deque([-math.inf] * 2, maxlen=2)
         self._busiest: dict[float, float] = {}
         """By slot of `SLOT_S`, the usage in its busiest period."""
+        self._lately = (-math.inf, 0.0, 0.0)
+        """The present slot of `LATELY_S`, its busiest period, and that of the slot before."""
 
     def add_window(self, busy_s: float, now: float) -> None:
         """Note for how long it has needed more than its floor; 0: it has stopped doing so."""
@@ -34,6 +37,15 @@ class Bursts:
         if (slot := now // SLOT_S) not in self._busiest:
             self._busiest = {one: it for one, it in self._busiest.items() if (slot - one) * SLOT_S <= BURSTS_S}
         self._busiest[slot] = max(usage, self._busiest.get(slot, 0.0))
+        (last, present, before), slot = self._lately, now // LATELY_S
+        self._lately = (
+            (slot, max(usage, present), before) if slot == last else (slot, usage, present * (slot == last + 1))
+        )
+
+    def busiest_lately(self, now: float) -> float:
+        """The usage in its busiest period of the last `LATELY_S` to twice that."""
+        slot, present, before = self._lately
+        return {0: max(present, before), 1: present}.get(int(min(2, now // LATELY_S - slot)), 0.0)
 
     def busiest(self, now: float) -> float:
         """The usage in its busiest period."""

@@ -75,6 +75,8 @@ class Usage(NamedTuple):
     has_only_bursts: bool
     was_throttled: bool
     """Whether its limit had really held it back before its last raise."""
+    busiest_lately: float = 0.0
+    """Its busiest period of the last seconds, or of the last minute if it has only bursts."""
 
 
 class _Suspicion(NamedTuple):
@@ -268,7 +270,9 @@ class CpuMeter:
         mean = self.pressure.unhindered(self._mean(WINDOW_S), now)
         same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
         mean = max(mean, same_load[len(same_load) // 2])
-        return Usage(mean, busiest, self._bursts.busiest(now), self._bursts.recur(now), self._was_throttled)
+        of_minute, recur = self._bursts.busiest(now), self._bursts.recur(now)
+        lately = of_minute if recur else self._bursts.busiest_lately(now)
+        return Usage(mean, busiest, of_minute, recur, self._was_throttled, lately)
 
     def _is_throttled(self, throttled_us: int, limit: int) -> bool:
         """The throttled time is a sum over the processors.
