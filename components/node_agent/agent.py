@@ -52,6 +52,7 @@ from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
 from schemas.instant import InstantChange, Permit
 from schemas.metrics import ContainerUse, NodeMetrics
+from schemas.proposals import Purpose
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.operations import ComponentStatus
 from schemas.resources import credible
@@ -177,7 +178,7 @@ class NodeAgent(Component):
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
             self.handlers[WatcherRefused] = self._refused
-            self.handlers[WatcherProposed] = self._permits.on_proposal
+            self.handlers[WatcherProposed] = self._proposed
             self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHealth] = self._permits.on_health
 
@@ -333,6 +334,11 @@ class NodeAgent(Component):
         status = self._permits.on_refusal(news, now) if self._permits else []
         is_of_cpu = news.refusal["limit"] == CPU
         return [*status, *(self._sampler.on_cpu_shortage(news.refusal["runtime_id"], now) if is_of_cpu else ())]
+
+    def _proposed(self, news: WatcherProposed, now: Instant) -> list[Output]:
+        is_awaited = news.proposal["purpose"] == Purpose.NEED and news.proposal["after"] > news.proposal["before"]
+        snapshot = self._snapshots.hurry(now) if is_awaited else []
+        return [*snapshot, *(self._permits.on_proposal(news, now) if self._permits else ())]
 
     def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
         if self._permits is not None:

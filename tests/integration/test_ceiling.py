@@ -84,7 +84,7 @@ def test_memory_that_a_job_needs_may_take_the_margin(queues, instant):
     for memory in range(200, 256, 5):
         car.need("job", memory=memory)
         car.wait(0.5)
-    assert car.memory("job") == (368 if instant else 7373 - 7000)
+    assert car.memory("job") == 368
 
 
 def test_no_workload_is_blamed_when_the_ceiling_falls(queues):
@@ -95,5 +95,4 @@ def test_no_workload_is_blamed_when_the_ceiling_falls(queues):
     car.wait(8)
     car.runtime.set_usage("xz", Amount(cpu=600))
     car.until(lambda: car.cpu("job") <= 1100, 10)
-    cause = car.actions("job")[-1].cause
-    assert (cause.for_workload, cause.message) == (None, "the node is full")
+    assert set(car.lowered("job")) == {None}

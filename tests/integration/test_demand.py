@@ -8,7 +8,7 @@ from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome, RaiseVerdict
 from schemas.resources import ResourceState
-from schemas.scaling import ScalingAction, ScalingControl
+from schemas.scaling import ScalingControl
 from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.vehicle import NODE
 
@@ -38,9 +38,10 @@ def test_extra_comes_back_in_steps(node):
 @pytest.mark.thorough
 def test_it_comes_back_only_as_far_as_its_use_allows(node):
     vehicle = cured(node(policy=[{"restore_after_s": 5}]))
-    vehicle.need("app", 400)
-    vehicle.wait(60)
-    assert 500 <= vehicle.cpu("app") <= 550
+    for used, kept in ((400, 800), (300, 400)):
+        vehicle.need("app", used)
+        vehicle.wait(30)
+        assert kept <= vehicle.cpu("app") <= 1.05 * kept
 
 
 @pytest.mark.thorough
@@ -246,24 +247,24 @@ def test_the_bound_on_memory_can_be_set(node, policy, most):
 
 
 @pytest.mark.thorough
-@only_without_instant("Usage below seven eighths of the limit gets no raise, and a raise has no trial.")
-def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
+@only_without_instant("Usage below seven eighths of the limit gets no raise.")
+def test_a_memory_raise_that_proves_needless_is_called_so_and_steps_back(node):
     vehicle = node()
     vehicle.add("app", 200, 100, needs=10, **APP)
     vehicle.wait(2)
     for _ in vehicle.run(2):
         vehicle.need("app", memory=min(vehicle.needs["app"].memory + 2, 85))
     assert vehicle.memory("app") == 200
-    vehicle.until(lambda: vehicle.memory("app") == 100, 8)
-    vehicle.wait(100)
-    assert vehicle.changes("app", "memory_limit") == [200, 100]
-    assert [one.helped for one in vehicle.all(PerfEffect)] == [False]
+    vehicle.wait(30)
+    assert [one.verdict for one in vehicle.all(PerfEffect)] == ["NEEDLESS"]
+    vehicle.need("app", memory=60)
+    vehicle.until(lambda: vehicle.memory("app") == 100, 70)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("policy", "kept"),
-    [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 183 + 32)],
+    [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 224)],
     ids=["the watcher follows the next peak", "never", "without instant raises"],
 )
 def test_what_stays_of_the_memory_that_a_start_took(node, policy, kept):
@@ -313,13 +314,13 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
 
 @pytest.mark.thorough
 @both_ways
-def test_a_slow_leak_gets_at_most_one_trial_and_is_then_told_as_a_leak(node, instant):
+def test_a_slow_leak_is_told_as_a_leak_and_no_raise_for_it_as_needless(node):
     vehicle = node()
     vehicle.add("app", 200, 256, needs=10, **APP)
     began = vehicle.seconds
     for _ in vehicle.run(420, 0.5):
         vehicle.need("app", memory=190 + int(vehicle.seconds - began))
-    assert sum("needless" in one.cause.message for one in vehicle.all(ScalingAction)) == (not instant)
+    assert "NEEDLESS" not in {one.verdict for one in vehicle.all(PerfEffect)}
     assert "likely a memory leak" in vehicle.plan("app").attention
 
 
@@ -343,7 +344,7 @@ def test_a_needless_memory_raise_ends_no_boost_and_neither_is_recommended_as_a_c
     for _ in vehicle.run(2):
         vehicle.need("job", memory=min(vehicle.needs["job"].memory + 2, 85))
     vehicle.wait(15)
-    assert (vehicle.changes("job", "memory_limit"), vehicle.cpu("job")) == ([] if instant else [200, 100], 1500)
+    assert (vehicle.changes("job", "memory_limit"), vehicle.cpu("job")) == ([] if instant else [200], 1500)
     vehicle.wait(60)
     assert "cured" not in vehicle.retained[f"scaling/recommendation/{NODE}/job"].message
 

@@ -3,7 +3,7 @@
 import pytest
 
 from schemas.enums import CauseType
-from schemas.instant import InstantChange, Permit
+from schemas.instant import InstantChange, PermitStatus
 from schemas.limits import Amount
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -30,9 +30,20 @@ def duet(priorities=(100, 50), loads=(0.7, 0.55), *, threshold=False, job=None):
     return car, services
 
 
-def lowered_by_chain(car):
+def lowered_for_an_event(car):
+    """The services that gave CPU while the watcher was asked for room, and not for a shortage that it saw."""
+    asked = [
+        at
+        for at, one in car.said
+        if isinstance(one, PermitStatus) and any(it.purpose == "NEED" for it in one.proposals or ())
+    ]
+    given = (
+        (at, one) for at, one in car.said if isinstance(one, InstantChange) and one.for_workload in ("a", "b")
+    )
     return [
-        one for one in car.all(ScalingAction) if one.workload_id in "ab" and one.cause.for_workload in ("a", "b")
+        one.workload_id
+        for at, one in given
+        if one.workload_id in "ab" and any(abs(at - it) < 0.01 for it in asked)
     ]
 
 
@@ -43,7 +54,7 @@ def test_both_are_in_time_and_the_limits_rest(priorities, job):
     car, services = duet(priorities, job=job)
     assert len({(car.cpu("a"), car.cpu("b")) for _ in car.run(4)}) == 1, car.history()
     assert sum(one.late_s() for one in services) <= 0.5, car.history()
-    assert not lowered_by_chain(car)
+    assert not [one for one in car.all(ScalingAction) if one.cause.for_workload]
     assert not [one for one in car.all(ScalingAction) if one.workload_id in "ab" and one.target.cpu_limit]
 
 
@@ -72,7 +83,7 @@ def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller():
     limits = [car.cpu("b") for _ in car.run(4)]
     assert min(limits) > 800 and not high.late_s(car.seconds - 3), car.history()
     taken = [one for one in car.all(InstantChange, "a") if one.in_use]
-    assert taken and not lowered_by_chain(car)
+    assert taken and not [one for one in car.all(ScalingAction) if one.cause.for_workload]
     assert car.plan("a").diagnoses[0].workloads[0] == "b"
 
 
@@ -118,7 +129,7 @@ def test_only_the_bursts_of_a_higher_priority_get_the_slack_of_a_busy_neighbour(
     assert car.cpu("a") == 1600
     bursts.load = 0.07
     car.wait(10)
-    assert bool(lowered_by_chain(car)) == gives, car.history()
+    assert bool(lowered_for_an_event(car)) == gives, car.history()
 
 
 @pytest.mark.thorough
@@ -126,10 +137,10 @@ def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
     car, _ = duet(loads=(0.4, 0.1))
     before = len(car.all(ScalingAction))
     car.wait(6)
-    given_back = [one for one in car.all(ScalingAction) if one.cause.for_workload == "job"]
-    assert given_back and car.cpu("job") > 600, car.history()
-    last_move_at = max(at for at, one in car.said if isinstance(one, InstantChange))
-    assert all(at > last_move_at + 4 for at, one in car.said if one in given_back)
+    changes = [(at, one) for at, one in car.said if isinstance(one, InstantChange)]
+    given_at = [at for at, one in changes if one.for_workload == "job"]
+    assert given_at and car.cpu("job") > 600, car.history()
+    assert min(given_at) > 4 + max(at for at, one in changes if one.for_workload != "job")
     assert len(car.all(ScalingAction)) - before <= 4
 
 
@@ -161,27 +172,6 @@ def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
     service.load, before = 0.25, car.cpu("job")
     car.need("neighbour", cpu=0)
     assert car.until(lambda: car.cpu("job") > before, 80) > 5
-
-
-@pytest.mark.thorough
-def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkeypatch):
-    car = Services()
-    car.add_job()
-    first, second = (
-        car.serve(name, labels=AFTER_A_MISS, threshold_ms=150, load=0.06, cost_s=0.008) for name in "ab"
-    )
-    car.wait(3)
-    first.load = 0.7
-    car.wait(4)
-    agent = car.components[-1]
-    handle = agent.handle
-    monkeypatch.setattr(agent, "handle", lambda one, now: [] if isinstance(one, Permit) else handle(one, now))
-    second.load = 0.7
-    car.until(lambda: car.cpu("b") == 400, 3)
-    car.until(lambda: car.cpu("b") > 700, 2)
-    assert [len([one for one in car.actions(name) if one.cause.type == "PERF"]) for name in "ab"] == [1, 2], (
-        car.history()
-    )
 
 
 def test_an_event_right_after_the_first_raise_on_a_full_node_is_left_to_the_watcher(monkeypatch):

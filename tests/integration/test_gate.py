@@ -5,6 +5,7 @@ from collections import deque
 
 import pytest
 
+from components.node_agent.permit.supervisor import WatcherHealth
 from components.tools.overview.conditions import condition_of
 from components.tools.overview.rows import _plain_state
 from schemas.enums import CauseType, Reason
@@ -91,11 +92,13 @@ def test_the_gate_does_not_wait_for_podman(queues):
     assert vehicle.cpu("app") >= 800
 
 
-def test_the_chain_goes_on_if_the_watcher_does_not_follow(queues, monkeypatch):
+def test_the_events_go_on_raising_while_the_watcher_is_dead(queues, monkeypatch):
     vehicle = queues()
     app = vehicle.serve("app", load=0.04)
     vehicle.wait(4)
     monkeypatch.setattr(vehicle.watcher, "look", list)
+    agent = vehicle.components[-1]
+    vehicle._carry(agent, agent.handle(WatcherHealth("the watcher was killed"), vehicle.now))
     app.load = 0.7
     vehicle.until(lambda: vehicle.cpu("app") >= 800, 4)
 
@@ -119,7 +122,7 @@ def test_a_raise_that_the_watcher_makes_while_its_action_waits_gets_a_verdict(qu
     vehicle.wait(3)
     vehicle.update_s, app.load = 1.0, 0.7
     vehicle.wait(12)
-    assert Reason.SUPERSEDED in {one.reason for one in vehicle.all(PerfOutcome, "app")}, vehicle.history()
+    assert vehicle.changes("app") == [400] and vehicle.cpu("app") > 700, vehicle.history()
     assert verdicts(vehicle, "app") == [RaiseVerdict.HELPED], vehicle.history()
 
 
@@ -429,9 +432,8 @@ def test_the_watcher_alone_lowers_a_watched_service_for_a_first_raise(queues):
     vehicle.until(lambda: verdicts(vehicle, "media") == [RaiseVerdict.HELPED], 5)
 
 
-@pytest.mark.parametrize("policy", [{"instant": False}, {"patience": 3}])
-def test_the_chain_lowers_it_at_once_for_a_service_that_the_watcher_may_not_raise(queues, policy):
-    vehicle = queues(8, policy=[{"workload": "media", **policy}])
+def test_it_is_lowered_at_once_for_a_service_whose_raises_are_only_proposed(queues):
+    vehicle = queues(8, policy=[{"workload": "media", "instant": False}])
     began = peaks_in_turn(vehicle)
-    lowers, raises = (vehicle.actions(name, began)[0] for name in ("nav", "media"))
-    assert (lowers.cause.for_workload, lowers.ts) == ("media", raises.ts)
+    assert set(vehicle.lowered("nav", since=began)) == {"media"}
+    assert vehicle.changes("media")[-1] == vehicle.cpu("media") and not vehicle.all(InstantChange, "media")

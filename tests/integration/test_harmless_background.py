@@ -12,7 +12,7 @@ from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.cli.fleet import picture, well
 from tests.integration.test_background import add_job
-from tests.integration.vehicle import NODE
+from tests.integration.vehicle import NODE, Vehicle
 
 BACKGROUND = {"class": "background"}
 
@@ -137,7 +137,12 @@ def test_held_by_names_a_container_without_a_limit(queues):
     add_unlimited(car, needs=1400)
     car.wait(32)
     car.serve("web", 200, {"class": "service"}, load=0.5, threshold_ms=None)
-    car.until(lambda: any("Held by xz 1" in one.message for one in car.all(WorkloadDemand, "web")), 10)
+    car.until(
+        lambda: any(
+            "for containers without a limit (xz)" in one.message for one in car.all(WorkloadDemand, "web")
+        ),
+        10,
+    )
 
 
 @pytest.mark.thorough
@@ -237,12 +242,17 @@ def test_a_short_time_as_background_work_erases_no_peak(queues):
     assert car.cpu("web") >= car.plan("web").peak_need == peak_need > 600
 
 
-def test_a_loan_of_which_no_record_is_left_does_not_become_a_baseline(queues):
+def test_a_loan_of_which_no_record_is_left_does_not_become_a_baseline(queues, monkeypatch):
+    start = Vehicle.start
+
+    def after_a_loan(car):
+        car.runtime.add("xz", Limits(cpu_limit=200), labels={"piriscale.class": "background"})
+        car.runtime.set_limits("xz", Limits(cpu_limit=1800, cpu_shares=2))
+        car.seconds += 10
+        return start(car)
+
+    monkeypatch.setattr(Vehicle, "start", after_a_loan)
     car = queues()
-    car.runtime.add("xz", Limits(cpu_limit=200), labels={"piriscale.class": "background"})
-    car.runtime.set_limits("xz", Limits(cpu_limit=1800, cpu_shares=2))
-    car.changed()
-    car.wait(2)
     car.serve("web", 200, load=0.5)
     car.until(lambda: car.cpu("web") > 600, 5)
     assert car.plan("xz").baseline == Limits(cpu_limit=200, cpu_shares=1024)

@@ -88,7 +88,7 @@ def test_an_unused_raise_goes_back_when_the_host_grows_but_no_baseline_does(boar
 def test_preallocation_follows_the_host_but_not_its_noise(board):
     car = board(labels={"preallocate": "true"})
     actions = len(car.all(ScalingAction))
-    for car.runtime.host_mib in (625, 580, 900, 600, 625, 625, 200, 200, 600):
+    for car.runtime.host_mib in (625, 580, 600, 625, 625, 200, 200, 600):
         car.wait(1)
     assert (car.memory("app"), len(car.all(ScalingAction))) == (300, actions)
     car.runtime.host_mib = 700

@@ -179,7 +179,8 @@ def test_who_gets_a_permit(labels, sections, most):
     car.add("unlabelled", 100)
     car.serve("app", **labels)
     assert car.permitted() == ({"app": most} if most else {})
-    assert bool(car.all(PermitRequest)) == bool(most or "policy_manager" not in sections)
+    is_observed = sections.get("policy_manager", {}).get("observe")
+    assert bool(car.all(PermitRequest)) != bool(is_observed)
 
 
 def test_a_mode_and_a_pause_change_the_permit():

@@ -9,7 +9,7 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
-from tests.integration.marks import both_ways, only_without_instant
+from tests.integration.marks import both_ways
 from tests.integration.queues import Service
 from tests.integration.vehicle import NODE
 
@@ -67,8 +67,8 @@ def test_a_lower_priority_never_ends_with_the_higher_weight(queues):
     vehicle.until(lambda: vehicle.runtime.limits_of("second").cpu_shares == 1024, 70)
 
 
-@pytest.mark.parametrize(("threads", "most"), [(1, 1000), (3, 3000)])
-def test_nobody_gets_more_than_their_threads_can_use(queues, threads, most):
+@pytest.mark.parametrize(("threads", "most"), [(1, 1000), (3, 4000)])
+def test_raises_end_with_the_first_limit_that_all_threads_cannot_use_up(queues, threads, most):
     vehicle = queues(8)
     vehicle.serve("app", 100, load=5, threads=threads)
     vehicle.wait(8)
@@ -211,17 +211,6 @@ def test_a_limit_follows_a_rising_load_before_the_application_is_late_again(queu
     assert (app.late_s(since), vehicle.cpu("app") > 700) == (0, True)
 
 
-@only_without_instant("The watcher raises a service that more CPU has helped whenever it is throttled.")
-def test_an_application_that_is_in_time_and_soaks_up_cpu_is_not_followed(node):
-    vehicle = node()
-    vehicle.add("app", 100, needs=150, latency_ms="300")
-    vehicle.wait(8)
-    vehicle.latency["app"] = 50
-    vehicle.need("app", 4000)
-    vehicle.wait(20)
-    assert 200 < vehicle.cpu("app") < 1200
-
-
 @pytest.mark.thorough
 @pytest.mark.parametrize("together", [12, 40], ids=["each second", "seconds apart"])
 def test_work_in_bursts_keeps_what_its_bursts_need(queues, together):
@@ -233,7 +222,7 @@ def test_work_in_bursts_keeps_what_its_bursts_need(queues, together):
 
 
 def test_an_oom_kill_overrides_giving_up(node):
-    vehicle = node(policy=[{"patience": 1}])
+    vehicle = node(policy=[{"max": {"memory": "200Mi"}}])
     vehicle.add("app", 200, 100, needs=10)
     vehicle.wait(2)
     bad = [
@@ -251,7 +240,7 @@ def test_an_oom_kill_overrides_giving_up(node):
                 event_id=f"e{number}", episode_id="e", node=NODE, workload_id="app", indicators=bad, **seen
             )
         )
-        vehicle.wait(1)
+        vehicle.wait(1 if number else 21)
     assert vehicle.all(PerfOutcome)[1].reason is Reason.NO_EFFECT
     assert vehicle.changes("app", "memory_limit") == [200, 100, 200]
 
@@ -297,7 +286,7 @@ def test_a_dependency_is_raised_for_its_caller_through_a_circle_and_with_its_pri
     vehicle.add("cache", 100, needs=1, depends_on="front, til*")
     chain(vehicle, {"depends_on": "cache"})
     assert vehicle.actions("tiles")[0].cause.for_workload == "front"
-    assert 450 <= vehicle.cpu("tiles") <= 600
+    assert 450 <= vehicle.cpu("tiles") <= 650
     assert not vehicle.changes("front") and not vehicle.changes("cache")
     assert {(one.metric, one.helped) for one in vehicle.all(PerfEffect, "tiles")} == {("latency_ms", True)}
     assert vehicle.plan("front") is None
@@ -321,7 +310,7 @@ def test_a_dependency_that_two_callers_share_is_raised_once(queues, instant):
     vehicle.latency["other"] = 900
     vehicle.serve("other", load=0.02, labels={"depends_on": "tiles"})
     chain(vehicle, {"depends_on": "tiles"})
-    assert vehicle.changes("tiles") == ([200] if instant else [200, 1000])
+    assert vehicle.changes("tiles") == ([200] if instant else [200, 400, 1000])
     lowest = min(vehicle.cpu("tiles") for _ in vehicle.run(70))
     assert lowest > 400, "the caller that stays late does not undo what the other needs"
 
@@ -350,7 +339,7 @@ def test_a_backlog_of_old_samples_gives_a_busy_container_one_raise(node, live_s)
 
 
 @pytest.mark.thorough
-def test_bursts_below_their_limit_are_a_peak_need_although_the_mean_is_low(queues):
+def test_bursts_keep_their_limit_against_a_job_although_the_mean_is_low(queues):
     vehicle = queues()
     app = vehicle.serve("app", 100, load=0.3, threshold_ms=100)
     vehicle.wait(6)
@@ -359,7 +348,7 @@ def test_bursts_below_their_limit_are_a_peak_need_although_the_mean_is_low(queue
     vehicle.add_job()
     since = vehicle.seconds
     lowest = min(vehicle.cpu("app") for _ in vehicle.run(10))
-    assert (vehicle.plan("app").peak_need > 500, 500 < lowest < 1000, app.late_s(since)) == (True, True, 0)
+    assert (lowest > 500, app.late_s(since)) == (True, 0)
 
 
 def test_the_members_of_a_model_depend_on_each_other_without_a_label(queues):

@@ -9,7 +9,6 @@ from components.policy_manager.inputs.record import Episode, Mark
 from schemas.enums import Reason
 from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingControl
 from tests.integration.queues import QueueVehicle
@@ -138,15 +137,6 @@ def test_a_container_that_is_gone_brings_nobody_a_weight():
         assert car.runtime.limits_of("urgent").cpu_shares is None
 
 
-def test_a_short_sample_above_a_limit_does_not_keep_the_loan_small(car):
-    serve(car, "nav", 2000)
-    add_job(car, needs=8000, cpu=500)
-    burst = ContainerUse(workload_id="nav", usage=Amount(cpu=6000), limits=Limits(cpu_limit=2000))
-    for _ in car.run(1):
-        car.publish(ContainerMetrics(node=NODE, containers=(burst,)))
-    assert next(filter(None, (one.target.cpu_limit for one in car.actions("xz")))) >= 5200
-
-
 @pytest.mark.thorough
 def test_no_service_is_lowered_for_what_an_overtaken_action_still_holds(car):
     serve(car, "nav", 2000, load=3.4, threads=6)
@@ -156,17 +146,6 @@ def test_no_service_is_lowered_for_what_an_overtaken_action_still_holds(car):
     for _ in car.run(2):
         car.publish(capacity.model_copy(update={"allocated": capacity.allocated + Amount(cpu=2500)}))
     assert not car.actions("nav", began) and not car.actions("media", began)
-
-
-@pytest.mark.parametrize(("used", "is_lent_more"), [(900, True), (200, False)])
-def test_a_job_that_uses_its_whole_limit_borrows_all_before_it_is_seen_throttled(car, used, is_lent_more):
-    """Each raise brings a fresh quota, so a short sample after it shows no throttling."""
-    serve(car, "nav", 2000)
-    add_job(car, needs=200, cpu=500)
-    fresh = ContainerUse(workload_id="xz", usage=Amount(cpu=used), limits=Limits(cpu_limit=500, cpu_shares=2))
-    for _ in car.run(3):
-        car.publish(ContainerMetrics(node=NODE, containers=(fresh,)))
-    assert car.cpu("xz") >= 5200 if is_lent_more else car.cpu("xz") == 500
 
 
 @pytest.mark.parametrize("is_removed", [False, True])

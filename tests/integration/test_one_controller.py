@@ -218,11 +218,13 @@ def beside_a_lender():
 
 
 @pytest.mark.thorough
-def test_the_chain_frees_memory_as_soon_as_the_watcher_refuses_a_raise():
+def test_a_lender_gives_memory_before_a_peak_needs_it_even_without_an_event():
     car = beside_a_lender()
     del car.components[[type(one).__name__ for one in car.components].index("MonitoringServer")]
     assert car.peak("app", 120, mib_s=100), car.history()
-    assert "the node is full: lender holds 400 MiB" in automatic(car)[-1].cause.message
+    assert {(one.workload_id, one.cause.type, one.cause.for_workload) for one in automatic(car)} == {
+        ("lender", "LEND", "app")
+    }
 
 
 def test_an_event_that_nobody_can_answer_names_the_watchers_refusal():

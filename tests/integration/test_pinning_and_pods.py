@@ -57,7 +57,7 @@ def test_a_service_takes_the_headroom_of_another_on_its_cpu(play):
         one.load = 0.02
         car.wait(3)
     assert car.cpu("web") <= 1000 and car.cpu("api") == 200
-    assert "web" in {one.cause.for_workload for one in car.actions("api")}
+    assert "web" in car.lowered("api")
 
 
 def test_an_idle_neighbour_on_the_same_cpu_blocks_no_raise(play):

@@ -32,7 +32,7 @@ def counting(module, name):
 @pytest.mark.thorough
 def test_a_hold_does_not_make_the_node_be_planned_each_second():
     car = after_a_raised_job()
-    with counting(node_pass, "reconcile") as plans, counting(permits, "_grant") as grants:
+    with counting(node_pass, "plan_for") as plans, counting(permits, "_grant") as grants:
         car.wait(30)
     assert car.state("job").desired.memory_limit > 64
     assert (plans.call_count <= 5, grants.call_count <= 5) == (True, True)
@@ -42,10 +42,10 @@ def test_a_hold_does_not_make_the_node_be_planned_each_second():
 def test_after_its_hold_a_workload_is_not_planned_with_its_neighbours():
     car = after_a_raised_job()
     car.wait(300)
-    with counting(node_pass, "reconcile") as plans:
+    with counting(node_pass, "plan_for") as plans:
         assert car.peak("app", 100)
         car.wait(2)
-    assert {one.name for call in plans.call_args_list for one in call.args[1]} == {"app"}
+    assert {call.args[1].name for call in plans.call_args_list} == {"app"}
 
 
 def with_a_hold_taken(peak=200):
@@ -120,7 +120,7 @@ def test_the_capacity_says_what_is_held_and_what_of_it_yields(reclaim, yielded):
 
 def test_a_hold_yields_at_once_only_while_the_node_has_a_watcher():
     car = SmallNode(policy_manager={"instant": False})
-    car.serve("job")
+    car.add("job", 100, 64)
     car.scale("job", memory_limit=256)
     car.wait(1)
     car.runtime.stop("job")

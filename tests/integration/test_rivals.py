@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from components.node_agent.watcher.law import cpu_rule
 from schemas.diagnosis import Bottleneck, Detail
 from schemas.instant import PermitStatus
 from schemas.limits import Amount, Limits
@@ -44,7 +45,7 @@ def cause(vehicle):
 
 def verdicts_without(vehicle, neighbour):
     vehicle.runtime.set_usage(neighbour, Amount(memory=10))
-    vehicle.until(lambda: not vehicle.plan("nav").diagnoses, 15)
+    vehicle.until(lambda: not (vehicle.plan("nav") and vehicle.plan("nav").diagnoses), 15)
     return {one.verdict for one in vehicle.all(PerfEffect, "nav")}
 
 
@@ -67,7 +68,10 @@ def test_a_service_that_waits_beside_a_container_without_limits_keeps_its_limit(
         pytest.param(BY_KERNEL, Limits(), {}, Detail.DESPITE_WEIGHT, id="it has no label either"),
     ],
 )
-def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(queues, how, limits, labels, detail):
+def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(
+    queues, monkeypatch, how, limits, labels, detail
+):
+    monkeypatch.setattr(cpu_rule, "relief", lambda *_: {})  # or the job would be lowered
     vehicle = queues(8, policy_manager={"instant": False})
     vehicle.runtime.add("job", limits, Amount(cpu=8000, memory=10), labels=labels)
     serve_nav(vehicle, 6500, how)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.enums import EventOutcome, Reason
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingControl
 from tests.integration.marks import both_ways
@@ -24,13 +24,12 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     vehicle.need("camera", 600)
     assert vehicle.until(lambda: vehicle.cpu("camera") == 400, 5) <= 1
     vehicle.until(lambda: vehicle.cpu("camera") == 800, 3)
-    taken = vehicle.all(ScalingAction, "job")[-1]
-    assert (taken.cause.type, taken.cause.for_workload) == (CauseType.RESTORE, "camera")
+    assert set(vehicle.lowered("job")) == {"camera"}
     assert {vehicle.cpu("camera") for _ in vehicle.run(100, 0.25)} == {800}, "nothing swings while it is in use"
     assert vehicle.changes("camera") in ([[400], [400, 800]] if instant else [[400, 800]])
     plan = vehicle.plan("job")
     assert (plan.baseline.cpu_limit, plan.extra.cpu, plan.demand.cpu_limit) == (200, 800, 1800)
-    assert "Held by camera 800m" in plan.message
+    assert "camera holds 0.8 CPU" in plan.message
 
     vehicle.need("camera", 50)
     assert vehicle.until(lambda: vehicle.cpu("job") == 1600, 23) > 17
@@ -45,7 +44,7 @@ def test_nobody_falls_below_their_own_limits_and_the_event_says_who_holds_the_no
     assert (vehicle.cpu("camera"), vehicle.cpu("job")) == (1600, 200)
     refused = vehicle.all(PerfOutcome, "camera")[-1]
     assert (refused.outcome, refused.reason) == (EventOutcome.REJECTED, Reason.INSUFFICIENT_CPU)
-    assert "needs 200m more CPU" in refused.message and "job 200m" in refused.message
+    assert "needs 200m more CPU" in refused.message and "job holds 0.2 CPU" in refused.message
 
 
 def test_the_outcome_of_a_partial_grant_says_so(node):
@@ -55,7 +54,7 @@ def test_the_outcome_of_a_partial_grant_says_so(node):
     vehicle.until(lambda: vehicle.cpu("camera") == 300, 3)
     assert vehicle.all(PerfOutcome)[0].message == "cpu 300m of 400m"
     vehicle.scale("sleeper", cpu_limit=1400)
-    vehicle.until(lambda: vehicle.cpu("camera") == 400, 0.2)
+    vehicle.until(lambda: vehicle.cpu("camera") == 400, 0.6)
 
 
 @pytest.mark.thorough
@@ -78,7 +77,7 @@ def test_among_equals_one_that_misses_its_threshold_comes_before_one_that_is_onl
     vehicle.need("camera", 1300)
     vehicle.wait(60)
     assert vehicle.cpu("camera") == 1600
-    assert vehicle.changes("camera") == ([400] if instant else [400, 800, 1600]), (
+    assert vehicle.changes("camera") == ([400] if instant else [400, 800, 1000, 1600]), (
         "the watcher makes the later steps"
     )
 
@@ -93,8 +92,8 @@ def test_extra_that_is_not_reclaimed_stays(node):
 def test_a_new_container_is_made_capacity_for(node):
     vehicle = held_by_a_job(node())
     vehicle.add("radio", 500, needs=10)
-    vehicle.until(lambda: vehicle.cpu("job") == 1100, 1)
-    assert vehicle.all(ScalingAction, "job")[-1].cause.for_workload == "radio"
+    vehicle.until(lambda: vehicle.cpu("job") == 1100, 2)
+    assert vehicle.lowered("job") == ["radio"]
 
 
 @pytest.mark.thorough

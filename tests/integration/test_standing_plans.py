@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from schemas.limits import Amount
-from schemas.scaling import ScalingAction, ScalingControl
+from schemas.scaling import ScalingControl
 from tests.integration.vehicle import NODE, Vehicle
 
 
@@ -34,7 +34,7 @@ def standing_plan(state):
 
 def test_it_gives_its_headroom_at_once_to_an_action_that_waits(car):
     car.scale("other", cpu_limit=1400, wait=True)
-    car.until(lambda: car.all(ScalingAction, "web"), 0.3)
+    car.until(lambda: car.lowered("web"), 0.3)
     car.until(lambda: car.cpu("other") == 1400, 2)
 
 

@@ -89,7 +89,7 @@ def test_a_full_node_names_a_removed_container_only_if_it_keeps_its_hold(reclaim
     car.wait(3)
     assert refusals(car) == why
     full = [one.evidence for one in car.plan("front").diagnoses or () if one.bottleneck == "NODE_FULL"]
-    assert ["Held by old 1400m (does not run), rear 200m" in text for text in full] == [True] * len(why)
+    assert ["old (not running) holds 1.4 CPU, rear holds 0.2 CPU" in text for text in full] == [True] * len(why)
 
 
 @pytest.mark.thorough

@@ -23,6 +23,7 @@ from components.resource_manager.manager import ResourceManager
 from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Cleared, clear, decode, encode
 from schemas.enums import CauseType, ConnectionState, OnShortage
+from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics
@@ -146,6 +147,18 @@ class Vehicle:
         """The values that completed actions gave to a limit."""
         done = (one for one in self.all(ScalingStatus, name) if one.outcome == "COMPLETED" and not one.dry_run)
         return [value for one in done if one.target and (value := one.target.number(limit))]
+
+    def lowered(self, name, limit="cpu_limit", since=0.0):
+        """For whom a limit was lowered, once for each time. The watcher may have written that, or proposed it."""
+        found = []
+        for one in (one for at, one in self.said if at >= since and getattr(one, "workload_id", None) == name):
+            if isinstance(one, InstantChange) and (one.after.number(limit) or 0) < (one.before.number(limit) or 0):
+                found.append(one.for_workload)
+            elif isinstance(one, ScalingAction) and 0 < (one.target.number(limit) or 0) < (
+                one.replaced.number(limit) or 0
+            ):
+                found.append(one.cause.for_workload)
+        return found
 
     def wait(self, seconds):
         for _ in self.run(seconds, 0.25):

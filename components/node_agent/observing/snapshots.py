@@ -104,6 +104,10 @@ class Snapshots:
             after_s = max(after_s, self._began_at + SPACING_S - now.monotonic)
         return self.want(SnapshotTrigger.UPDATE, now, after_s=after_s, fresh=False)
 
+    def hurry(self, now: Instant) -> list[Output]:
+        """Take a snapshot that is only put off. ResourceManager must know of a decrease before it grants a raise."""
+        return [] if self._wanted is None else self.want(self._wanted, now, fresh=False)
+
     @property
     def due_at(self) -> float:
         """When the next snapshot is due, monotonic seconds."""
