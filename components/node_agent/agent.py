@@ -52,9 +52,9 @@ from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
 from schemas.instant import InstantChange, Permit
 from schemas.metrics import ContainerUse, NodeMetrics
-from schemas.proposals import Purpose
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.operations import ComponentStatus
+from schemas.proposals import Purpose
 from schemas.resources import credible
 from schemas.topics import Role, topic_of
 

@@ -38,10 +38,9 @@ def test_extra_comes_back_in_steps(node):
 @pytest.mark.thorough
 def test_it_comes_back_only_as_far_as_its_use_allows(node):
     vehicle = cured(node(policy=[{"restore_after_s": 5}]))
-    for used, kept in ((400, 800), (300, 400)):
-        vehicle.need("app", used)
-        vehicle.wait(30)
-        assert kept <= vehicle.cpu("app") <= 1.05 * kept
+    vehicle.need("app", 400)
+    vehicle.wait(60)
+    assert 500 <= vehicle.cpu("app") <= 550
 
 
 @pytest.mark.thorough

@@ -9,6 +9,7 @@ from components.node_agent.permit.supervisor import WatcherHealth
 from components.tools.overview.conditions import condition_of
 from components.tools.overview.rows import _plain_state
 from schemas.enums import CauseType, Reason
+from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
 from schemas.metrics import AppMetrics
 from schemas.node import NodeSnapshot

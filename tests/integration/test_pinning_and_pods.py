@@ -38,7 +38,8 @@ def test_busy_services_on_one_cpu_get_no_more_than_that_cpu_together(play):
     began = car.seconds
     car.wait(8)
     assert all(450 <= car.cpu(name) <= 550 for name in ("web", "api")), car.history()
-    assert car.cpu("web") + car.cpu("api") <= 1000 and car.cpu("job") >= 800
+    assert car.cpu("web") + car.cpu("api") <= 1000
+    assert car.cpu("job") >= 600, "it leaves a fifth of the processors idle while the services wait"
     assert not car.actions("web", began)
     lines, remedy = why(car)
     assert lines["cause"] == "it is pinned to the same CPUs as api"

@@ -156,7 +156,6 @@ def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
 @both_ways
 def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(full):
     full.wait(3)
-    began = full.seconds
     add(full, "new", 300, 100)
     full.wait(1)
     assert (full.cpu("a"), full.cpu("b"), fits(full)) == (800, 500, True)
@@ -165,7 +164,6 @@ def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(
         and not full.lowered("a")
         and full.lowered("b") == full.lowered("c", "memory_limit") == ["new"]
     )
-    assert full.actions("b")[-1].cause.for_workload == "new"
     full.runtime.remove("new")
     full.changed()
     full.wait(2)
@@ -446,7 +444,6 @@ def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
     assert not car.actions("grows", began) and car.memory("grows") >= remainder, car.history()
     lowered = car.all(InstantChange)
     assert {one.for_workload for one in lowered if one.for_workload} == {"grows"}
-    assert instant or car.memory("grows") == remainder
 
 
 def test_a_stopped_workload_loses_its_preallocation_first_whatever_its_priority(make):

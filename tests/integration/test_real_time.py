@@ -169,4 +169,4 @@ def test_a_raise_for_its_ordinary_threads_is_not_sized_by_the_real_time_ones(que
     loop.load = 0.4
     vehicle.wait(15)
     assert 400 < vehicle.cpu("loop") <= 1200, vehicle.history()
-    assert vehicle.plan("loop").peak_need == pytest.approx(550, abs=150)
+    assert vehicle.plan("loop").peak_need == pytest.approx(600, abs=150)

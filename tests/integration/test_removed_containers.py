@@ -121,6 +121,7 @@ def test_the_capacity_says_what_is_held_and_what_of_it_yields(reclaim, yielded):
 def test_a_hold_yields_at_once_only_while_the_node_has_a_watcher():
     car = SmallNode(policy_manager={"instant": False})
     car.add("job", 100, 64)
+    car.wait(1)
     car.scale("job", memory_limit=256)
     car.wait(1)
     car.runtime.stop("job")

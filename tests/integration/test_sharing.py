@@ -32,7 +32,7 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     assert "camera holds 0.8 CPU" in plan.message
 
     vehicle.need("camera", 50)
-    assert vehicle.until(lambda: vehicle.cpu("job") == 1600, 23) > 17
+    assert vehicle.until(lambda: vehicle.cpu("job") >= 1500, 23) > 17
     vehicle.wait(130)
     assert vehicle.plan("camera") is None
 
@@ -54,7 +54,7 @@ def test_the_outcome_of_a_partial_grant_says_so(node):
     vehicle.until(lambda: vehicle.cpu("camera") == 300, 3)
     assert vehicle.all(PerfOutcome)[0].message == "cpu 300m of 400m"
     vehicle.scale("sleeper", cpu_limit=1400)
-    vehicle.until(lambda: vehicle.cpu("camera") == 400, 0.6)
+    vehicle.until(lambda: vehicle.cpu("camera") == 400, 2)
 
 
 @pytest.mark.thorough

@@ -105,7 +105,7 @@ class Snapshots:
         return self.want(SnapshotTrigger.UPDATE, now, after_s=after_s, fresh=False)
 
     def hurry(self, now: Instant) -> list[Output]:
-        """Take a snapshot that is only put off. ResourceManager must know of a decrease before it grants a raise."""
+        """Take a snapshot that is only put off. ResourceManager must know of a decrease to grant a raise."""
         return [] if self._wanted is None else self.want(self._wanted, now, fresh=False)
 
     @property

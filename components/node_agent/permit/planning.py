@@ -137,22 +137,7 @@ class Planner:
             owed = {member["name"]: member["owed"] for member in earlier.values()}
             members = {key: one | {"owed": owed.get(one["name"], {})} for key, one in members.items()}
         self._members = members
-        plan = Plan(
-            ceiling=rooms(permit.ceiling),
-            grantable=rooms(permit.grantable),
-            kept_for_host=permit.kept_for_host or 0,
-            host_margin=permit.host_margin,
-            members=members,
-        )
-        if permit.for_peaks:
-            plan["for_peaks"] = permit.for_peaks
-        if permit.for_queues:
-            plan["for_queues"] = permit.for_queues
-        if permit.sets:
-            plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
-        if permit.protection:
-            plan["usable_cpu"] = permit.protection.usable_cpu
-            plan["long_waiting_share"] = permit.protection.pressure_percent / 100
+        plan = _plan_of(permit, members)
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
         found = blocked(plan, used)
         refusals = (*(with_all_holders(one, permit) for one in islice(found, REFUSALS_MAX)), *found)
@@ -266,6 +251,26 @@ class Planner:
         }
         counted = sorted(self._ended.keys() | (unread - over))
         return {key: _unwatched(earlier[key], permit, ended=key in over) for key in counted}
+
+
+def _plan_of(permit: Permit, members: dict[str, Member]) -> Plan:
+    plan = Plan(
+        ceiling=rooms(permit.ceiling),
+        grantable=rooms(permit.grantable),
+        kept_for_host=permit.kept_for_host or 0,
+        host_margin=permit.host_margin,
+        members=members,
+    )
+    if permit.for_peaks:
+        plan["for_peaks"] = permit.for_peaks
+    if permit.for_queues:
+        plan["for_queues"] = permit.for_queues
+    if permit.sets:
+        plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
+    if permit.protection:
+        plan["usable_cpu"] = permit.protection.usable_cpu
+        plan["long_waiting_share"] = permit.protection.pressure_percent / 100
+    return plan
 
 
 def _member(

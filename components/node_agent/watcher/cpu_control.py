@@ -207,6 +207,16 @@ class CpuControl:
         changes = transfers.give_cpu(self._pool, one.key, decide, purpose, now, has_queue=short.has_queue)
         if counts and (changes or proposals.is_urgent(one.key, CPU)):
             self._raised_at[taker.rank] = now
+        yield from self._reports(one, short, changes, usage, now)
+
+    def _reports(
+        self,
+        one: Watched,
+        short: Shortage,
+        changes: list[Change],
+        usage: Callable[[str], Usage | None],
+        now: float,
+    ) -> Iterator[Report]:
         for change in changes:
             if change.container_id == one.key:
                 one.cpu.raised(short, change.after, now)

@@ -47,7 +47,7 @@ class RangeControl:
         self._watched: Mapping[str, Watched] = {}
         self._asked_at = {CPU: -math.inf, MEMORY: -math.inf}
         """When somebody last needed more of each resource."""
-        self._read_at = -math.inf
+        self._read_at = self._peak_at = -math.inf
         self._cpu_overdrawn_at: float | None = None
         """Since when the CPU limits exceed the node; 0: that must be checked; None: they fit."""
         self._in_sets = Lasting()
@@ -59,8 +59,8 @@ class RangeControl:
         self._watched, self._read_at, self._cpu_overdrawn_at = watched, -math.inf, self._cpu_overdrawn_at or 0.0
 
     def asked_for_memory(self, now: float) -> None:
-        """Note that a peak has needed more. Its raises follow each other far faster than actions."""
-        self._asked_at[MEMORY] = max(self._asked_at[MEMORY], now - CALM_S + STEADY_S)
+        """Note that a peak has needed more. Free memory is handed out again as soon as that has ended."""
+        self._peak_at = now
 
     def review(self, now: float) -> Iterator[Report]:
         """Apply all these rules, the most urgent first."""
@@ -124,7 +124,8 @@ class RangeControl:
             self.displacing = set()
         if all((pool.limit(one.key, name) or math.inf) >= range_of(one.member, name)["rest"] for one in resting):
             return
-        is_calm = now - max(self._asked_at[name], self._cpu.raised_at if name == CPU else -math.inf) >= CALM_S
+        since_peak_s = now - (self._cpu.raised_at if name == CPU else self._peak_at)
+        is_calm = now - self._asked_at[name] >= CALM_S and since_peak_s >= (CALM_S if name == CPU else STEADY_S)
         changes = list[tuple[str, list[Change]]]()
         with pool.locked() as state:
             budget = self._for_rest(pool.planned(state, name, None, now), name)
@@ -136,7 +137,11 @@ class RangeControl:
                 is_due = is_calm or now - member["started_at"] < CALM_S
                 is_free = pool.may_lower(state, key, name, now) and not pool.proposals.purpose(key, name)
                 if before and is_due and is_free and self._may_fill():
-                    changes.append((key, self._fill_one(taking, key, before, target, now)))
+                    taking.changes = []
+                    if since_peak_s >= CALM_S:
+                        _take_for_rest(taking, key, before, target)
+                    self._propose_rest(taking, key, before, target, now)
+                    changes.append((key, taking.changes))
         for key, made in changes:
             yield from self._reports(made, key, now)
 
@@ -152,19 +157,12 @@ class RangeControl:
             < rest.FILLS_AT_ONCE
         )
 
-    def _fill_one(self, taking: Taking, key: str, before: int, target: int, now: float) -> list[Change]:
-        """Propose what is free for a container's `rest`. Returns the neighbours' changes."""
-        taking.changes = []
-        if before + taking.budget.free(key) < target:
-            offers = list(rest.offers(taking.budget, key, taking.holders(key, -1)))
-            if rest.is_worth(before, min(target, before + taking.after(offers).free(key)), target):
-                taking.take(key, target - before, offers)
+    def _propose_rest(self, taking: Taking, key: str, before: int, target: int, now: float) -> None:
         after = min(target, before + taking.budget.free(key))
         if rest.is_worth(before, after, target):
             if before + self._pool.in_force(taking.budget).free(key) >= after:
                 self._pool.propose(Change(key, taking.budget.name, before, after), Purpose.REST, now)
             taking.budget = taking.budget.having({key: after})
-        return taking.changes
 
     def _return_cpu(self, one: Watched, now: float) -> None:
         if "restore_after_s" not in range_of(one.member, CPU) or not _may_give(one, CPU):
@@ -210,6 +208,13 @@ class RangeControl:
             others = (key for key in inside if "most_borrowed" not in plan["members"][key])
             of_others = sum(self._usage.mean.get(key, 0) for key in others)
             yield Part(usable, of_others, [key for key in inside if key in jobs])
+
+
+def _take_for_rest(taking: Taking, key: str, before: int, target: int) -> None:
+    if before + taking.budget.free(key) < target:
+        offers = list(rest.offers(taking.budget, key, taking.holders(key, -1)))
+        if rest.is_worth(before, min(target, before + taking.after(offers).free(key)), target):
+            taking.take(key, target - before, offers)
 
 
 def _may_give(one: Watched, name: str) -> bool:

@@ -105,6 +105,9 @@ def give_memory(
         holders = taking.holders(key, rank)
         offers = list(room.offers(MEMORY, holders, rank))
         at_once = [one for one in offers if _gives_at_once(holders[one[0]], one[1])]
+        if preallocated := [one for one in at_once if room.is_preallocated(holders[one[0]], MEMORY)]:
+            taking.take(key, wanted - has + _waiting(pool, taking.budget), preallocated)  # it is as good as free
+            raise_to_fit()
         if need.needed > before:
             taking.take(key, min(need.needed, wanted) - has + _waiting(pool, taking.budget), at_once)
             raise_to_fit()
@@ -163,7 +166,7 @@ def give_cpu(
         if by_action and not is_need and (is_claimed(state, key, now) or pool.proposals.is_urgent(key, CPU)):
             return []
         own = before if pool.proposals.is_urgent(key, CPU) else _own_cpu(state, key, before, budget.allocated[key])
-        if is_need and has_queue:
+        if is_need and member.get("cpu_role") == "service":
             budget = replace(budget, node=budget.node + pool.plan.get("for_queues", 0))
         taking = Taking(pool, state, budget.having({key: own}), lambda _key: None, now)
         wanted, smallest, lowered = decide(taking.budget, taking.holders(key, member["priority"]))
@@ -243,7 +246,8 @@ def make_room(
 ) -> tuple[list[Change], bool]:
     """Take raises back while the limits, with what is owed, exceed the node. Also returns whether they fit now.
 
-    CPU that is `in_use` goes only as far as a late service may not have it, and not while a call may free some.
+    What a late service may have above the ceiling is taken only from those who will not miss it. CPU that is
+    `in_use` does not go while a call may free some.
     """
     with pool.locked() as state:
         # With half the host's margin, the jitter of its usage does not take back what was just given.
@@ -251,11 +255,11 @@ def make_room(
         taking = Taking(pool, state, budget.having(room.ended_loans(budget)), keeps, now)
         if taking.budget.free(None) < 0:
             holders = taking.holders(None, BASELINE_RANK)
-            taking.take(None, 0, room.offers(name, holders, BASELINE_RANK, in_use=False), gainer)
-            if name == CPU and in_use and not any(is_claimed(state, key, now) for key in budget.members):
-                taking.take(
-                    None, -pool.plan.get("for_queues", 0), room.offers(name, holders, BASELINE_RANK), gainer
-                )
+            if name == CPU:
+                taking.take(None, 0, room.offers(name, room.at_ease(holders), BASELINE_RANK, in_use=False), gainer)
+            in_use = in_use and not any(is_claimed(state, key, now) for key in budget.members)
+            tolerated = pool.plan.get("for_queues", 0) if name == CPU else 0
+            taking.take(None, -tolerated, room.offers(name, holders, BASELINE_RANK, in_use=in_use), gainer)
         return taking.changes, taking.budget.free(None) >= 0
 
 

@@ -8,7 +8,7 @@ from components.node_agent.watcher.law.memory_rule import LONGEST_PERIOD_S, Memo
 from components.node_agent.watcher.law.rest import EarlyReturn, SlowReturn
 from components.node_agent.watcher.meters.activity import Activity
 from components.node_agent.watcher.meters.cpu_meter import CpuMeter
-from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member, range_of
+from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member, Need, range_of
 
 ENDED_RETRY_S: Final = 0.05
 """A container whose files are gone is tried again after this long, because a restart brings them back."""
@@ -29,6 +29,8 @@ class Watched:
         self.is_outdated = True
         """Whether its usage must be read even if its total is unchanged."""
         self.brake: Brake | None = None
+        self.awaited: tuple[Need, float] | None = None
+        """The memory raise for which an action lowers a neighbour, and until when it is tried again."""
         self.follows_cpu = False
         self.slow_return, self.early_return = SlowReturn(), EarlyReturn()
 

@@ -10,6 +10,7 @@ from components.node_agent.watcher.cpu_control import CpuControl, moves_cpu
 from components.node_agent.watcher.kernel.idle_time import Ticks
 from components.node_agent.watcher.law.brake import Brake, Lever
 from components.node_agent.watcher.law.memory_rule import SHORTEST_PERIOD_S
+from components.node_agent.watcher.law.proposals import STANDS_S
 from components.node_agent.watcher.meters.activity import Activity, Siblings
 from components.node_agent.watcher.meters.cpu_meter import PEAK_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan, range_of
@@ -188,9 +189,10 @@ class Watcher:
         self._check_brake(one, total, now)
         if one.memory.may_have_grown(total) or one.is_outdated:
             self._read_memory(one, now)
+            need = one.awaited[0] if one.is_outdated and one.awaited and now < one.awaited[1] else None
             one.is_outdated = False
             if one.memory.limit < one.member["most"][MEMORY]:
-                need = one.memory.need(one.member["factor"], len(self._pool.cgroups))
+                need = one.memory.need(one.member["factor"], len(self._pool.cgroups)) or need
         one.memory.unchanged(now)
         one.due_at[MEMORY] = now + one.period_s
         return need or (one.brake.waiting if one.brake else None)
@@ -220,6 +222,10 @@ class Watcher:
         can_wait = bool(one.brake and one.brake.can_hold(now))
         keeps = partial(self._keeps_memory, now)
         changes = transfers.give_memory(self._pool, one.key, need, keeps, now, can_wait=can_wait)
+        if not self._pool.proposals.limits(MEMORY, Purpose.ROOM):
+            one.awaited = None
+        elif one.awaited is None or one.awaited[0] is not need:
+            one.awaited = (need, now + STANDS_S)
         self._ranges.asked_for_memory(now)
         one.early_return.raised()
         if one.brake:

@@ -84,7 +84,7 @@ class Node:
         return bounds.most.numbers if (bounds := self.confirmed(workload)) else {}
 
     def moves_cpu(self, workload: Workload) -> bool:
-        """Whether the agent has confirmed that it raises this CPU limit at the moment of need, or proposes that."""
+        """Whether the agent raises this CPU limit at the moment of need, or proposes that."""
         proposes = self.answer is not None and workload.name in (self.answer.proposing or ()) and workload.runs
         return proposes or CPU_LIMIT in self.instant_limits(workload)
 
@@ -105,9 +105,7 @@ class Node:
         own = (workload.report and workload.report.runtime_id, name)
         if not (said := [one for one in listed if (one.runtime_id, one.limit) == own]) or workload.stopped:
             return None
-        if (
-            limit := workload.limits(now).get(name)
-        ) is None:  # after a start, a refusal can arrive before the state
+        if (limit := workload.limits(now).get(name)) is None:  # a refusal can arrive before the state
             return None
         # While a higher rank waits for processors, the attainable limit moves with the node's usage.
         holds = (one for one in said if limit <= one.attainable or one.bound == Bound.PROCESSORS)
@@ -131,7 +129,7 @@ class Node:
         return any(one.is_raised(name) for one in self.workloads.values() if one is not beside and one.runs)
 
     def free_for_start(self, workload: Workload, name: str) -> int:
-        """What a container that does not run can get for its next start. No permit names it, so no agent is asked."""
+        """What a container that does not run can get. No permit names it, so the agent cannot be asked."""
         if self.capacity is None or name not in ROOMS:
             return LARGEST_QUANTITY
         others = [one for one in self.demands.values() if one.workload_id != workload.name]

@@ -85,7 +85,8 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
     shared = _shared_cpus(survey, plan) if any(one.limit in (CPU_LIMIT, WEIGHT) for one in short) else None
     if episode.caller is not None:
         return _ranked(plan, short, shared) or None
-    found = (*_ranked(plan, short, shared), *_dependencies(survey, plan), *_starved_jobs(survey, plan))
+    ranked = (_with_headroom(survey, plan, one) for one in _ranked(plan, short, shared))
+    found = (*ranked, *_dependencies(survey, plan), *_starved_jobs(survey, plan))
     return found[:DIAGNOSES_MAX] or (_nothing_short(survey, plan),)
 
 
@@ -135,6 +136,18 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
     if refused is not None and refused.shortage and facts.limits[name] < most.limit:
         return new_diagnosis(Bottleneck.NODE_FULL, refused.text.removeprefix(f"{refused.reason}: "), name)
     return new_diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
+
+
+def _with_headroom(survey: Survey, plan: Plan, found: Diagnosis) -> Diagnosis:
+    """A job that lacks the CPU which services keep for their peaks could borrow it."""
+    holders = filter(None, map(survey.node.demands.get, found.workloads or ()))
+    could_borrow = not (plan.facts.service or plan.facts.policy.background) and any(
+        one.headroom for one in holders
+    )
+    if not (found.bottleneck is Bottleneck.NODE_FULL and found.limit == CPU_LIMIT and could_borrow):
+        return found
+    evidence = f"{found.evidence}. Part of that is headroom, which a job may use with piriscale.class=background"
+    return found.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX], "detail": Detail.IN_HEADROOM})
 
 
 def _has_reached(plan: Plan, name: str, most: Ceiling) -> bool:

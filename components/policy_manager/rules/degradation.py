@@ -23,6 +23,7 @@ from components.common.refusal_wording import describe
 from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
+from components.policy_manager.measurement.tuning import MEAN_S
 from components.policy_manager.rules import episodes, preallocation, verdict
 from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
 from components.policy_manager.rules.ranges import BORROWS, Bound, Ceiling, baseline_in_mode, ceiling
@@ -175,7 +176,8 @@ def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     limit, sampled = facts.limits[CPU_LIMIT], event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
         return True
-    has_action = any(CPU_LIMIT in step.target for step in facts.episode.steps)
+    is_moving = facts.now - facts.record.searched_at < MEAN_S
+    has_action = is_moving and any(CPU_LIMIT in step.target for step in facts.episode.steps)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
     saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
     can_rise = facts.watcher_follows and limit < _most(facts, CPU_LIMIT).limit
@@ -233,4 +235,10 @@ def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Rec
         caller=episode.caller,
     )
     searched_at = facts.now if name == CPU_LIMIT else facts.record.searched_at
-    return replace(facts.record.with_marks(**{name: mark}), searched_at=searched_at)
+    record = replace(facts.record.with_marks(**{name: mark}), searched_at=searched_at)
+    if name not in episode.gave_up.back_to:
+        return record
+    back_to = {
+        one: limit for one, limit in episode.gave_up.back_to.items() if one != name
+    }  # its memory has run out
+    return record.with_episode(gave_up=replace(episode.gave_up, back_to=back_to))

@@ -88,7 +88,11 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
     if not _is_on_node(workload):
         return _raise_for_start(node, plan, name, wanted[0])
     part = next((one for one in wanted if one.cause is not CauseType.PERF), wanted[0])
-    has_queue = name == CPU_LIMIT and facts.late and (facts.saturated or facts.episode.is_saturated)
+    # Where the watcher raises a limit by itself, it has better evidence of a queue than the event.
+    is_followed = facts.node_moves_cpu and facts.service
+    has_queue = (
+        name == CPU_LIMIT and facts.late and not is_followed and (facts.saturated or facts.episode.is_saturated)
+    )
     kind = NeedKind.FLOOR if part.cause is not CauseType.PERF else NeedKind.QUEUE if has_queue else None
     plan.asks[name] = Ask(part.limit, kind)
     if proposal and proposal.purpose in (Purpose.NEED, Purpose.SHORTAGE):
@@ -136,7 +140,8 @@ def _proposed(node: Node, plan: Plan, name: str, proposal: Proposal) -> Move | N
         return None
     if proposal.purpose is Purpose.LOAN:
         return Move(after, Cause(type=CauseType.LEND, message=BORROWS)) if facts.borrows else None
-    if proposal.purpose is Purpose.SHORTAGE and node.moves_cpu(plan.workload) and not facts.has_loan:
+    is_asked = proposal.purpose is Purpose.NEED and name == CPU_LIMIT and name in facts.episode.short
+    if (proposal.purpose is Purpose.SHORTAGE or is_asked) and node.moves_cpu(plan.workload) and not facts.has_loan:
         why = "; ".join(filter(None, (facts.episode.symptom, f"it is throttled at {CPU.show(limit)} CPU")))
         return _as_move(facts, name, Part(after, CauseType.PERF, why))._replace(waits=True)
     rest = permit.rest(plan.workload, facts, name) if proposal.purpose is Purpose.REST else None

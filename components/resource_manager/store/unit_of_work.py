@@ -50,6 +50,7 @@ def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, int]:
     if plan is None or plan.observe:
         return False, 0
     own, need = plan.baseline.cpu_limit or 0, (plan.need and plan.need.cpu_limit) or 0
+    need = min(need, (plan.given.cpu_limit or 0) - plan.reclaimable) if plan.reclaimable else need
     return bool(plan.missed) and (plan.demand.cpu_limit or 0) > own, max(0, need - own)
 
 

@@ -16,8 +16,8 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
    raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
-6. A job is raised in the same way, at a rank below the services of its priority. Those services keep what their
-   peaks and bursts need, and give nothing while one of them is short. After a raise of theirs, it waits five seconds.
+6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
+   bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.
@@ -85,24 +85,10 @@ def transfer(
     """Apply the law for a container that its limit holds back."""
     step, is_long = smallest_worthwhile_limit(taker.limit), short.throttled_s >= LASTS_S
     usable = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
-    is_job = taker.role == "job"
     smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long and not taker.by_action else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
-        if other.usage is None:
-            return other.limit
-        # A neighbour of the same or a higher rank would take this CPU back at its next burst, making both late.
-        takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
-        is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
-        is_burst &= not short.is_guess
-        bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
-        is_polite = other.role == "service" and (is_job or (taker.by_action and not short.has_queue))
-        slack = max((SERVICE_SLACK if is_polite else WORTH) * other.usage.mean, target - short.usage)
-        keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
-        if is_job and other.rank > taker.rank and other.role == "service":
-            keeps = math.ceil(max(keeps, other.peak, other.usage.busiest_lately))
-        has_won = other.usage.was_throttled and other.priority > taker.priority
-        return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else max(other.floor, keeps)
+        return _without_unused(other, taker, short, target)
 
     def of_lenders(other: Party, _target: int) -> int:
         if other.lowest is None or other.usage is None:
@@ -132,6 +118,27 @@ def transfer(
             rules += (rule,)
             limit, lowered = _highest(smallest, min(most, usable), rules, neighbours, attainable)
     return Transfer(offered, smallest, lowered)
+
+
+def _without_unused(other: Party, taker: Party, short: Shortage, target: int) -> int:
+    """Rule 2: what a neighbour keeps if the taker gets `target`."""
+    if (usage := other.usage) is None:
+        return other.limit
+    # A neighbour of the same or a higher rank would take this CPU back at its next burst, making both late.
+    is_higher = other.rank >= taker.rank
+    is_burst = not short.has_queue or (usage.has_only_bursts and is_higher and short.throttled_s < LONGEST_BURST_S)
+    is_burst &= not short.is_guess
+    bursts = min(BURST_MARGIN * usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
+    slack, peaks = WORTH, 0.0
+    if other.role == "service" and taker.role == "job":
+        slack, peaks = SERVICE_SLACK, max(other.peak, usage.busiest_lately) if is_higher else 0
+    elif other.role == "service" and taker.by_action and not short.has_queue:
+        slack = BURST_MARGIN - 1 if is_higher else SERVICE_SLACK
+    keeps = math.ceil(
+        max(usage.mean + max(slack * usage.mean, target - short.usage), usage.busiest, bursts, peaks)
+    )
+    has_won = usage.was_throttled and other.priority > taker.priority
+    return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else max(other.floor, keeps)
 
 
 def smallest_worthwhile_limit(limit: int) -> int:

@@ -14,15 +14,13 @@ from typing import Final
 
 from components.node_agent.watcher.law.budget import Budget
 from components.node_agent.watcher.law.cpu_rule import SMALLEST_CHANGE
-from components.node_agent.watcher.law.room import Holder, Offer, turn
+from components.node_agent.watcher.law.room import SUFFICES, Holder, Offer, at_ease, is_preallocated, turn
 from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
 
 CALM_S: Final = 5.0
 """The raises of one peak follow each other faster, so nothing is handed out between two of them."""
 FILLS_AT_ONCE: Final = 4
 """An urgent action must not queue behind fifty others."""
-CPU_SUFFICES: Final = 0.8
-"""A CPU limit has sufficed if no period has used more than this share of it."""
 FIRST_RETURN_S: Final = 0.5
 PER_RELAPSE, RELAPSES_MAX = 4, 4
 """Each relapse multiplies that time, which gives 2, 8, 32 and 128 s."""
@@ -44,7 +42,7 @@ class SlowReturn:
         rest = max(member["least"].get(CPU) or own.get("lowest", limit), own.get("rest", 0), own.get("peak", 0))
         lower = max(rest, min(limit - SMALLEST_CHANGE, math.ceil(limit / member["factor"])))
         lower = rest if lower < rest + SMALLEST_CHANGE else lower
-        if limit != self._limit or busiest > CPU_SUFFICES * lower:
+        if limit != self._limit or busiest > SUFFICES * lower:
             self._limit, self._needed_at = limit, now
         return lower if lower < limit and now - self._needed_at >= own.get("restore_after_s", math.inf) else None
 
@@ -80,11 +78,12 @@ def below_rest(budget: Budget) -> list[str]:
 
 def offers(budget: Budget, taker: str, holders: Mapping[str, Holder]) -> Iterator[Offer]:
     """Who gives for the `rest` of a container. Each keeps so much that it is not short again at once."""
-    own = turn(budget.members[taker])
-    for key, one in sorted(holders.items(), key=lambda one: turn(one[1].member), reverse=True):
-        comes_later = turn(one.member) > own and one.limit <= range_of(one.member, budget.name).get("rest", 0)
-        if comes_later or _has_lent(budget, taker):
-            yield key, max(one.floor, math.ceil(one.keeps / CPU_SUFFICES) if budget.name == CPU else one.keeps)
+    name, own = budget.name, budget.members[taker]
+    is_for_peaks = range_of(own, name)["rest"] <= range_of(own, name).get("peak", 0)
+    for key, one in sorted(at_ease(holders).items(), key=lambda one: turn(one[1].member), reverse=True):
+        comes_later = turn(one.member) > turn(own) and is_preallocated(one, name)
+        if (comes_later and not is_for_peaks) or _has_lent(budget, taker):
+            yield key, one.unused_above
 
 
 def target(budget: Budget, key: str) -> int:

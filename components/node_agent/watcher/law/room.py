@@ -18,8 +18,10 @@ from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
 from schemas.proposals import BASELINE_RANK, FLOOR_RANK, NeedKind
 from schemas.room import SET_PREFIX
 
+SUFFICES: Final = 0.8
+"""A limit suffices if no more than this share of it is used. For CPU, that holds for each period."""
 OVERDRAWN_S: Final = 0.9
-"""CPU that is in use goes only when the limits have not fitted for this long. An action may be about to mend that."""
+"""CPU in use goes only when the limits have not fitted for this long. An action may be about to mend that."""
 
 
 class Holder(NamedTuple):
@@ -69,7 +71,7 @@ def offers(name: str, holders: Mapping[str, Holder], rank: int, *, in_use: bool 
     """Who gives to a container of this rank, in order. Without `in_use`, rule 3 is left out."""
     by_rank = sorted(holders.items(), key=lambda one: (one[1].member["priority"], _is_service(one[1].member)))
     if rank >= BASELINE_RANK:
-        resting = (one for one in holders.items() if range_of(one[1].member, name).get("rest", 0) > one[1].floor)
+        resting = (one for one in holders.items() if is_preallocated(one[1], name))
         for key, one in sorted(resting, key=lambda one: turn(one[1].member), reverse=True):
             yield key, one.unused_above
     for key, one in sorted(holders.items(), key=lambda one: one[1].unused_above - one[1].limit):
@@ -78,6 +80,17 @@ def offers(name: str, holders: Mapping[str, Holder], rank: int, *, in_use: bool 
     if name == CPU and rank >= BASELINE_RANK and in_use:
         yield from ((key, one.floor) for key, one in by_rank)
     yield from ((key, one.lowest) for key, one in by_rank if name not in one.member["least"])
+
+
+def at_ease(holders: Mapping[str, Holder]) -> dict[str, Holder]:
+    """The same holders, if each keeps so much that it is not short again at once."""
+    return {key: one._replace(keeps=math.ceil(one.keeps / SUFFICES)) for key, one in holders.items()}
+
+
+def is_preallocated(holder: Holder, name: str) -> bool:
+    """Whether all that it has above its floor is within its `rest`, and more than its peaks need."""
+    own = range_of(holder.member, name)
+    return holder.limit <= own.get("rest", 0) > own.get("peak", 0) and "returns_by_action" not in own
 
 
 def given(budget: Budget, taker: str | None, more: int, offer: Offer) -> int | None:
@@ -106,7 +119,7 @@ def most_inside(budget: Budget, key: str) -> int | None:
 
 
 class Lasting:
-    """The usage in a set of processors jitters. So a raise goes back only as far as it has not fitted for a while."""
+    """The usage in a set of processors jitters. So a raise goes back only if it has not fitted for a while."""
 
     def __init__(self) -> None:
         self._too_high: dict[str, tuple[float, int]] = {}
