@@ -776,19 +776,6 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
-  policy_manager.receive.StatusReply:
-    action: receive
-    channel:
-      $ref: '#/channels/statusReply'
-    messages:
-    - $ref: '#/channels/statusReply/messages/StatusReply'
-    tags:
-    - name: policy_manager
-    bindings:
-      mqtt:
-        qos: 1
-        retain: false
-        bindingVersion: 0.2.0
   policy_manager.receive.NodeSnapshot:
     action: receive
     channel:
@@ -958,24 +945,6 @@ operations:
         qos: 0
         retain: false
         bindingVersion: 0.2.0
-  policy_manager.send.StatusRequest:
-    action: send
-    channel:
-      $ref: '#/channels/statusRequest'
-    messages:
-    - $ref: '#/channels/statusRequest/messages/StatusRequest'
-    tags:
-    - name: policy_manager
-    bindings:
-      mqtt:
-        qos: 1
-        retain: false
-        bindingVersion: 0.2.0
-    reply:
-      channel:
-        $ref: '#/channels/statusReply'
-      messages:
-      - $ref: '#/channels/statusReply/messages/StatusReply'
   policy_manager.send.ComponentStatus:
     action: send
     channel:
@@ -4619,14 +4588,47 @@ components:
       required:
       - revision
     CpuBounds:
-      description: The rank with which a container gets and gives CPU.
+      description: The range of a CPU limit, and the rank with which its container gets and gives CPU.
       properties:
+        restore_after_s:
+          exclusiveMinimum: 0
+          type: number
+          description: 'an unused raise steps back after this long; absent: never'
+        rest:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor'
+        need:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the agent makes room for this limit, and proposes what fits
+        need_kind:
+          description: 'why it needs that; absent: its limit is nearly used'
+          allOf:
+          - $ref: '#/components/schemas/NeedKind'
+        lowest:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: it gives even what is below its floor, down to this
+        lowest_for:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the least priority that gets that; 101: only baselines and manual actions, 102: floors'
         job:
           default: false
           description: 'true: nobody waits for it, so it yields to services of its priority'
           type: boolean
+        peak:
+          description: what a service's peaks need; no job of its priority gets that, and it does not step back
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
         most_borrowed:
-          description: set for a job that borrows; what the agent has taken returns up to this limit
+          description: set for a job that borrows idle CPU, which it gets up to this limit
           exclusiveMinimum: 0
           maximum: 1099511627776
           type: integer
@@ -5098,7 +5100,7 @@ components:
       - threshold
       type: object
     InstantBounds:
-      description: How far the agent may change the limits of one container by itself.
+      description: What one container may have.
       properties:
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
@@ -5124,13 +5126,19 @@ components:
           minimum: 1
           type: number
         memory:
-          description: 'set if the agent alone moves the memory limit; absent: it only raises that limit'
+          description: 'absent: the agent leaves the memory limit alone'
           allOf:
           - $ref: '#/components/schemas/MemoryBounds'
         cpu:
-          description: 'set if the agent alone moves CPU between such containers; absent: it takes only unused CPU'
+          description: 'absent: the agent leaves the CPU limit alone'
           allOf:
           - $ref: '#/components/schemas/CpuBounds'
+        proposes:
+          type: boolean
+          description: 'true: the agent writes no limit of it, and only proposes'
+        observed:
+          type: boolean
+          description: 'true: no neighbour is lowered for what it is proposed'
         priority:
           maximum: 9007199254740992
           minimum: 0
@@ -5209,6 +5217,9 @@ components:
         in_use:
           type: boolean
           description: 'true: a lowered container may have been using that CPU'
+        makes_room:
+          type: boolean
+          description: 'true: it was lowered so that other limits fit'
         throttled_ms:
           maximum: 9007199254740992
           minimum: 0
@@ -5442,23 +5453,53 @@ components:
       - since
       type: object
     MemoryBounds:
-      description: How far the agent may lower a memory limit by itself.
+      description: The range of a memory limit.
       properties:
+        restore_after_s:
+          exclusiveMinimum: 0
+          type: number
+          description: 'an unused raise steps back after this long; absent: never'
+        rest:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor'
+        need:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the agent makes room for this limit, and proposes what fits
+        need_kind:
+          description: 'why it needs that; absent: its limit is nearly used'
+          allOf:
+          - $ref: '#/components/schemas/NeedKind'
+        lowest:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: it gives even what is below its floor, down to this
+        lowest_for:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the least priority that gets that; 101: only baselines and manual actions, 102: floors'
         floor:
           description: 'unused memory above this may go to others; absent: none does'
           exclusiveMinimum: 0
           maximum: 1099511627776
           type: integer
-        restore_after_s:
-          exclusiveMinimum: 0
-          type: number
-          description: 'an unused raise steps back after this long; absent: never'
         baseline:
-          description: a run that sizes its heap by its limit starts with this, not with an action's raise
+          description: set if an action has raised the limit; a run that sizes its heap starts with this
           exclusiveMinimum: 0
           maximum: 1099511627776
           type: integer
       type: object
+    NeedKind:
+      description: Why a container needs a higher limit. That decides who gives.
+      enum:
+      - FLOOR
+      - QUEUE
+      type: string
     NodeCapacity:
       description: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'
       properties:
@@ -6736,6 +6777,16 @@ components:
           minimum: 0
           type: integer
           description: the MiB of `grantable` that no automatic raise takes
+        for_peaks:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the MiB of `ceiling` that only a memory peak takes
+        for_queues:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the millicores above `ceiling` that a late service may use
         host_margin:
           maximum: 9007199254740992
           minimum: 0
@@ -6895,6 +6946,19 @@ components:
               maxLength: 4096
               type: string
           type: object
+        proposing:
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Limits'
+          type: object
+          description: the limits up to which the agent only proposes raises
+        proposals:
+          items:
+            $ref: '#/components/schemas/Proposal'
+          maxItems: 50
+          type: array
+          description: 'the changes that it asks PolicyManager for; absent: none'
         covers_starts:
           type: boolean
           description: 'true: it also applies to runs that begin later'
@@ -6995,6 +7059,49 @@ components:
       required:
       - shared
       type: object
+    Proposal:
+      description: A change that the agent has decided, but leaves to an action. It holds while the limit is `before`.
+      properties:
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        runtime_id:
+          maxLength: 256
+          type: string
+          description: full container id
+        limit:
+          description: the limit that should change
+          enum:
+          - cpu_limit
+          - memory_limit
+          type: string
+        before:
+          description: the limit in force, in millicores or MiB
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        after:
+          description: 'the limit that it should have; the same: there is no room for its need'
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        purpose:
+          description: what the change is for
+          allOf:
+          - $ref: '#/components/schemas/Purpose'
+        for_workload:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'with ROOM: who gets the capacity'
+      required:
+      - workload_id
+      - runtime_id
+      - limit
+      - before
+      - after
+      - purpose
+      type: object
     Protection:
       description: The services for which the agent lowers the CPU limits of lower ranks while they wait for processors.
       properties:
@@ -7042,6 +7149,16 @@ components:
       - name
       - workload_id
       type: object
+    Purpose:
+      description: What a proposal is for.
+      enum:
+      - SHORTAGE
+      - NEED
+      - ROOM
+      - RETURN
+      - REST
+      - LOAN
+      type: string
     RaiseOn:
       description: When a service that has a threshold on its own metric gets more CPU.
       enum:

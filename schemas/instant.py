@@ -208,10 +208,10 @@ class Proposal(Frozen):
 
     workload_id: Name
     runtime_id: str = Field(max_length=256)
-    limit: Literal["cpu_limit", "memory_limit"]
+    limit: Literal["cpu_limit", "memory_limit"] = Field(description="the limit that should change")
     before: Count = Field(description="the limit in force, in millicores or MiB")
     after: Count = Field(description="the limit that it should have; the same: there is no room for its need")
-    purpose: Purpose
+    purpose: Purpose = Field(description="what the change is for")
     for_workload: Name | None = Field(None, description="with ROOM: who gets the capacity")
 
 

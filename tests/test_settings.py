@@ -73,7 +73,6 @@ min = { cpu = "500m", memory = "256Mi" }
 max = { cpu = "4", memory = "4Gi" }
 baseline = { cpu = "1", memory = "512Mi" }
 cooldown_s = 20
-patience = 3
 max_shares = 4096
 lend = true
 depends_on = ["tiles"]

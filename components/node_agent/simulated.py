@@ -90,7 +90,7 @@ class SimulatedRuntime(ContainerRuntime):
         return NodeMetrics(
             node=node,
             cpu_usage=min(100.0, 100 * use.cpu / self.total.cpu),
-            cpu_count=self._cpu_count,
+            cpu_count=self.cpu_count,
             used_memory=use.memory * BYTES_PER_MIB,
             total_memory=self.total.memory * BYTES_PER_MIB,
         )
@@ -113,11 +113,12 @@ class SimulatedRuntime(ContainerRuntime):
 
     def host(self) -> Host:
         """The simulated machine."""
-        cpus = frozenset(range(self._cpu_count))
+        cpus = frozenset(range(self.cpu_count))
         return Host(self.total, cpus, Processors(shared=ranges(cpus)))
 
     @property
-    def _cpu_count(self) -> int:
+    def cpu_count(self) -> int:
+        """The number of its processors."""
         return max(1, math.ceil(self.total.cpu / MILLICORES_PER_CPU))
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
@@ -135,7 +136,7 @@ class SimulatedRuntime(ContainerRuntime):
         """What the simulated kernel enforces."""
         with self._lock:
             one = self._counted(container)
-            every_cpu = f"0-{self._cpu_count - 1}"  # in short, as kernels write it
+            every_cpu = f"0-{self.cpu_count - 1}"  # in short, as kernels write it
             return Enforced(
                 limits=Limits(cpu_shares=self.default_shares, cpuset_cpus=every_cpu).merged(one.limits),
                 memory_bytes=one.usage.memory * BYTES_PER_MIB,
@@ -161,6 +162,13 @@ class SimulatedRuntime(ContainerRuntime):
         """Take limits away."""
         if one := self._members.get(container.id):
             one.limits = one.limits.only(one.limits.by_name.keys() - names)
+
+    def counted(self, container_id: str) -> Simulated:
+        """A container with its counters up to date. Raises NotRunningError."""
+        with self._lock:
+            if container_id not in self._members:
+                raise NotRunningError(f"{container_id} does not run")
+            return self._counted(self._members[container_id].container)
 
     def _counted(self, container: Container) -> Simulated:
         """Add the CPU time used since it was last counted: a millicore is 1 ms of CPU time a second."""

@@ -9,13 +9,15 @@ from typing import Final
 from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
-from components.node_agent import host_names, permit
+from components.node_agent import host_names, permit, simulated_watcher
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_background, runs_in_foreground, scales_unit
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.oom.store import KillStore
+from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.store import PermitStore
 from components.node_agent.runtime import ContainerRuntime, CountedKills
+from components.node_agent.simulated import SimulatedRuntime, populated
 from components.node_agent.updating.store import FileStore, machine_id
 from schemas.metrics import NodeMetrics
 
@@ -42,11 +44,10 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     store = FileStore(state_dir)
     kills = KillStore(state_dir, is_first_agent=not store.has_booted)
     runtime, node_use = _runtime(with_model_labels(settings), state_dir, kills.counted)
-    pool = permit.build(state_dir, post, brake=mine.brake) if mine.runtime != "simulated" else None
+    pool = _pool(runtime, state_dir, post, brake=mine.brake)
 
     def release() -> None:
-        if pool is not None:
-            pool.close()
+        pool.close()
         runtime.close()
         store.close()
 
@@ -74,14 +75,20 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     return agent
 
 
+def _pool(
+    runtime: ContainerRuntime, state_dir: Path, post: Callable[[object], None], *, brake: bool
+) -> SharedPool:
+    if isinstance(runtime, SimulatedRuntime):
+        return simulated_watcher.build(runtime, post)
+    return permit.build(state_dir, post, brake=brake)
+
+
 def _runtime(
     settings: Settings, state_dir: Path, counted: CountedKills
 ) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
     """Loads only the runtime that is used: Podman's library takes megabytes."""
     mine = settings.node_agent
     if mine.runtime == "simulated":
-        from components.node_agent.simulated import populated
-
         simulated = populated(mine.simulated_containers, mine.capacity)
         return simulated, simulated.node_use
     from components.node_agent.podman.adapter import PodmanRuntime

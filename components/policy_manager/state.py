@@ -120,7 +120,7 @@ class State:
         self.earlier: dict[Key, LegacyRecord] = {}
         """The rows of a journal up to version 7. Each is converted when its workload's limits are reported."""
         self.adopts_until = -math.inf
-        """Until this monotonic time, a new journal takes its peaks from the plans that are still retained."""
+        """Until this monotonic time, a new journal continues from the plans that are still retained."""
         self._new_id, self._requests, self._size = new_id, requests, 0
         self.policy_checksum = policy_checksum(settings)
         self._identity = DECIDER if settings.broker.names_identities else ""

@@ -22,7 +22,6 @@ from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause, ScalingControl
-from tests.cli.commands.test_status import printed
 from tests.cli.fleet import picture, well, workload
 from tests.episodes.drive import NODE, OWN, about, demand, health
 from tests.overview.shared_node import scaling
@@ -136,11 +135,6 @@ def test_the_page_marks_a_raise_when_it_came_into_force():
     for message in scaling("granted", "web", 200, 400, cause):
         lines.update(message, 11_000)
     assert [(row["began"], row["in_force"]) for row in map(timeline_row, lines)] == [(1000, 11_000)]
-
-
-def test_patience_that_is_not_set_has_no_value():
-    state = workload("web").model_copy(update={"policy": OwnPolicy(priority=70)})
-    assert "patience unset" in " ".join(printed(picture([*well(NODE), state])))
 
 
 def test_an_episode_that_has_just_ended_is_not_taken_for_an_interrupted_recording(drive):

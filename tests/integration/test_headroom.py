@@ -143,8 +143,6 @@ def test_peaks_that_do_not_fit_together_take_turns_unless_the_node_is_overcommit
     services = [helped(vehicle, f"app-{rank}", 0.8, labels={"priority": rank}) for rank in ("100", "50", "0")]
     late_s = max(peak(vehicle, one, 0.9) for one in services)
     assert 0 < late_s <= 2.5 if overcommit == 1 else late_s == 0, late_s
-    vehicle.wait(3)
-    assert min(vehicle.cpu(name) for name in vehicle.runtime.services) > 500, "each gets a part back"
 
 
 @pytest.mark.parametrize("dry_run", [False, True])

@@ -29,7 +29,7 @@ def bench(private_podman: PrivatePodman) -> Iterator[Bench]:
             "thresholds": [{"workload": "ecu-*", "latency_ms": 300, "cpu_percent": 1000, "memory_percent": 1000}],
         },
         policy=[
-            {"workload": "ecu-busy*", "cpu_percent": 80, "cooldown_s": 1, "patience": 2},
+            {"workload": "ecu-busy*", "cpu_percent": 80, "cooldown_s": 1},
             {"workload": "ecu-capped*", "max": {"cpu": "200m"}, "cooldown_s": 0},
             {"workload": "capped*", "max": {"cpu": "500m"}},
             {"workload": "media*", "mode": "parking", "max": {"cpu": "100m"}},

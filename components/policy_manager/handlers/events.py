@@ -115,7 +115,7 @@ def _on_action_ended(
     if shortage_of(status) and workload.runs and action.cause.type is CauseType.PERF and earlier:
         # A second refusal for a shortage ends this need. The next event asks again.
         record = facts.record.without_needs(action.target.by_name.keys() & ROOMS.keys())
-        work.edit(workload, record.with_episode(denied=facts.episode.denied | action.target.by_name.keys()))
+        work.edit(workload, record.with_episode(denied=facts.episode.denied.union(action.target.by_name)))
     if _is_unsupported_weight(action, status.reason):
         wait_s = UNSUPPORTED_WEIGHT_S
     elif facts.record.pending_event_id is not None or outdated:

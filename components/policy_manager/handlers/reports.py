@@ -9,8 +9,7 @@ from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.pullpiri.cpu_thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
-from components.policy_manager.inputs.headroom import Headroom, Peak
-from components.policy_manager.inputs.marks import valid_record
+from components.policy_manager.inputs.marks import from_demand, valid_record
 from components.policy_manager.inputs.node import runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Reported
@@ -276,15 +275,13 @@ def _forget_container(workload: Workload) -> None:
 
 
 def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
-    """Record a retained plan, so that it can be deleted if it is outdated. A new journal takes its peak need."""
+    """Record a retained plan, so that it can be deleted if it is outdated. A new journal continues from it."""
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
         workload.has_missed |= bool(retained.missed)
-        if work.now.monotonic < state.adopts_until and retained.peak_need and not workload.record.headroom:
-            peaks = (Peak(work.at, retained.peak_need),)
-            headroom = Headroom(program="", baseline=retained.baseline.cpu_limit or 0, peaks=peaks)
-            work.edit(workload, replace(workload.record, headroom=headroom))
+        if work.now.monotonic < state.adopts_until and not workload.record.generation:
+            work.edit(workload, from_demand(retained, workload.record, work.at))
 
 
 def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:

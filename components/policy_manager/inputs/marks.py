@@ -4,11 +4,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from components.policy_manager.inputs.headroom import Headroom, Peak
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Mark, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
+from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
-from schemas.limits import KINDS, ROOMS, is_lowest_weight
+from schemas.limits import KINDS, ROOMS, Amount, Limits, is_lowest_weight, rooms
 
 _RAISED: Final = {
     CPU_LIMIT: "it was throttled, and was raised instantly",
@@ -56,6 +58,34 @@ def baselines(workload: Workload, record: Record, limits: Mapping[str, int]) -> 
             is_ours = name in reported.off_baseline or known.value < limit or workload.record.marks.get(name)
             found[name] = known.value if is_ours else limit
     return found
+
+
+def from_demand(retained: WorkloadDemand, record: Record, at: float) -> Record:
+    """The record that a retained plan implies, for a journal that was lost."""
+    baseline, given = retained.baseline.numbers, retained.given.numbers
+    earned, preallocated = (
+        given | (retained.without_request or Limits()).numbers,
+        rooms(retained.preallocated or Amount()),
+    )
+    marks = {
+        name: Mark(
+            limit=given[name],
+            revision=(retained.baseline_revisions or {}).get(name, 0),
+            stand_in=baseline[name],
+            cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
+            why="it was raised earlier",
+            earned=earned[name] - preallocated.get(name, 0) if given[name] > baseline[name] else 0,
+            lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,
+            preallocated=bool(preallocated.get(name)),
+        )
+        for name in baseline.keys() & given.keys()
+        if baseline[name] != given[name]
+    }
+    if retained.borrowed and CPU_LIMIT in marks:
+        marks[CPU_LIMIT] = replace(marks[CPU_LIMIT], cause=CauseType.LEND, earned=0)
+    peaks = (Peak(at, retained.peak_need),) if retained.peak_need else ()
+    headroom = Headroom(program="", baseline=baseline.get(CPU_LIMIT, 0), peaks=peaks) if peaks else None
+    return replace(record.with_marks(**marks), headroom=headroom, raised_at=at, needed_baseline_at=at)
 
 
 def _has_ended(reported: Reported, name: str, mark: Mark) -> bool:

@@ -48,7 +48,7 @@ class Mark:
     """The borrower for which this limit was lowered below its baseline; the lender itself if none is known."""
     preallocated: bool = False
     instant_at: float | None = None
-    """When the agent last raised it by itself; None: the last raise was an action."""
+    """When the node last decided on a raise by itself; None: the last raise was for an event."""
 
     @property
     def is_loan(self) -> bool:

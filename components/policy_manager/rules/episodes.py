@@ -110,6 +110,9 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     earlier = replace(facts, limits={**facts.limits, **before})
     record = record.with_marks(**{name: _mark_after(earlier, name, target[name], cause) for name in before})
     record = replace(record, ended_at=facts.now, generation=generation)
+    answers_event = action.action_id.startswith(f"act-{cause.event_id}")
+    if cause.type is CauseType.PERF and CPU_LIMIT in target and not answers_event:  # the node has proposed it
+        record = record.with_marks(cpu_limit=replace(record.marks[CPU_LIMIT], instant_at=facts.now))
     if cause.type is CauseType.PERF:
         searched_at = facts.now if CPU_LIMIT in target else record.searched_at
         record = replace(record, raised_at=facts.now, searched_at=searched_at)
@@ -120,7 +123,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
         return record
-    if not (episode.urgent or action.action_id.startswith(f"act-{cause.event_id}")):
+    if not (episode.urgent or answers_event):
         return record  # the node has proposed this raise of a job, and no event waits for its verdict
     return _with_step(record, action, facts.now)
 

@@ -60,7 +60,7 @@ class Rule(NamedTuple):
 RULES = {
     "brake-waits": Rule(
         "a limit is raised during a call that will overwrite it",
-        "node_agent/watcher/pool.py",
+        "node_agent/watcher/transfers.py",
         "give_memory",
         "can_wait and is_claimed(state, key, now)",
         "False",
@@ -68,8 +68,8 @@ RULES = {
     "usage-stays": Rule(
         "a neighbour gives CPU that it uses, although all demands fit",
         "node_agent/watcher/law/cpu_rule.py",
-        "unused",
-        "math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))",
+        "_without_unused",
+        "math.ceil(max(usage.mean + max(slack * usage.mean, target - short.usage), usage.busiest, bursts, peaks))",
         "other.floor",
     ),
     "waiting-is-relieved": Rule(
@@ -81,7 +81,7 @@ RULES = {
     ),
     "peaks-that-fit-stay-whole": Rule(
         "weights come in the peak, a job keeps its loan, and any waiting is a need, as in 0.11.0",
-        "policy_manager/allocation/weights.py",
+        "policy_manager/rules/weights.py",
         "rivals",
         "priority != service.priority",
         "priority < service.priority and (has_raised_weight(one) or 900 <= sum("
@@ -96,11 +96,11 @@ RULES = {
         ),
     ),
     "owners-revision": Rule(
-        "an account outlives the baseline that it was made for",
-        "policy_manager/ownership/accounts.py",
-        "_follows",
-        "account.revision == baseline.revision\n    of_policy",
-        "True\n    of_policy",
+        "a limit returns to something else than ResourceManager's baseline",
+        "policy_manager/inputs/marks.py",
+        "baselines",
+        "known.value if is_ours else limit",
+        "mark.limit // 2 if mark else limit",
     ),
     "base-generation": Rule(
         "what was decided on an old generation is granted",
@@ -261,24 +261,24 @@ RULES = {
     ),
     "neighbours-give": Rule(
         "a peak gets only free memory",
-        "node_agent/watcher/pool.py",
+        "node_agent/watcher/transfers.py",
         "give_memory",
-        "more > max(0, budget.free(key))",
+        "need.needed > before",
         "False",
         "peaks_overlap",
     ),
     "donor-keeps-its-usage": Rule(
         "a donor is lowered to its floor, whatever it uses",
-        "node_agent/watcher/pool.py",
-        "_lowest",
-        "keeps(key) or allocated",
+        "node_agent/watcher/transfers.py",
+        "holders",
+        "self._keeps(key) or limit",
         "0",
         "peaks_overlap",
     ),
     "donor-keeps-its-floor": Rule(
         "a donor is lowered to its usage, whatever its floor is",
         "node_agent/watcher/pool.py",
-        "_floor",
+        "floor",
         "member['least'][name]",
         "1",
         "peaks_overlap",
@@ -302,8 +302,8 @@ RULES = {
     "floors-are-reserved": Rule(
         "the watcher gives away capacity that another workload is owed",
         "node_agent/watcher/pool.py",
-        "give_memory",
-        ".with_floors(key)",
+        "planned",
+        ".with_floors(taker)",
         "",
         "peak_overtakes_a_raise",
     ),
@@ -349,7 +349,7 @@ RULES = {
     ),
     "only-jobs-stay-at-baseline": Rule(
         "a late service is kept at its baseline, like a job on a busy node",
-        "policy_manager/rules/demand.py",
+        "policy_manager/rules/ranges.py",
         "ceiling",
         " and facts.starved and (not facts.service)",
         "",
