@@ -72,7 +72,11 @@ def accounts_to_marks(connection: sqlite3.Connection) -> None:
     for rowid, body in connection.execute("SELECT rowid, body FROM record").fetchall():
         with suppress(ValueError, KeyError, TypeError, AttributeError):
             record = json.loads(body)
-            record["marks"] = {name: _as_mark(one) for name, one in record.pop("accounts", {}).items()}
+            accounts, episode = record.pop("accounts", {}), record.get("episode") or {}
+            record["marks"] = {name: _as_mark(one) for name, one in accounts.items()}
+            for name in accounts.keys() & episode.get("given_up", ()):
+                if (need := accounts[name]["need"]) < accounts[name]["given"]:  # it has yet to be taken back
+                    episode.setdefault("gave_up", {}).setdefault("back_to", {})[name] = need
             for key in ("search", "borrowed_at"):
                 record.pop(key, None)
             connection.execute("UPDATE record SET body = ? WHERE rowid = ?", (json.dumps(record), rowid))
