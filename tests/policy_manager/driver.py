@@ -9,10 +9,11 @@ from components.policy_manager.storage.journal import Journal
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, decode, encode
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState
-from schemas.instant import PermitRequest
+from schemas.instant import PermitRequest, PermitStatus, Proposal
 from schemas.limits import Amount, Limits
 from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import ResourceState
 from schemas.scaling import ControlState, NodeLoans, ScalingAction, ScalingControl, ScalingStatus, VehicleMode
@@ -108,6 +109,18 @@ class PolicyDriver(Driver):
         (answer,) = (one for one in self.deliver(event, wire) if not isinstance(one, PerfEffect))
         assert isinstance(answer, ScalingAction), answer
         return answer
+
+    def runs(self, **of_report):
+        """The agent reports nav's container."""
+        nav = ContainerReport(workload_id="nav", runtime_id="id of nav", running=True, **of_report)
+        return self.deliver(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=[nav]))
+
+    def proposes(self, purpose, before, after, limit="cpu_limit", **of_status):
+        """What is published when the agent proposes a change for that container."""
+        change = {"limit": limit, "before": before, "after": after, "purpose": purpose}
+        proposal = Proposal(workload_id="nav", runtime_id="id of nav", **change)
+        status = PermitStatus(node="hpc-1", boot_id=1, generation=1, proposals=[proposal], **of_status)
+        return self.deliver(status) + self.wait(0.5)
 
     def pause(self, *, paused=True, node=None, workload=None):
         assert self.deliver(ScalingControl(paused=paused, node=node, workload=workload)) == []

@@ -3,9 +3,9 @@
 from components.common.settings import PolicySettings
 from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import Limits
-from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.proposals import Purpose
 from schemas.resources import Baseline
-from tests.policy_manager.driver import IDLE, LIMITS, PolicyDriver, degraded, final, recovered, state
+from tests.policy_manager.driver import LIMITS, PolicyDriver, degraded, final, recovered, state
 
 
 def test_a_raise_from_the_baseline_is_no_decrease_from_an_earlier_raise(tmp_path):
@@ -15,8 +15,8 @@ def test_a_raise_from_the_baseline_is_no_decrease_from_an_earlier_raise(tmp_path
         limits = Limits(cpu_limit=cpu)
         bench.deliver(state(generation, limits, instant=limits if cpu > 500 else None, baselines=baselines))
         bench.wait(0.25)
-    account = bench.component.state.known("hpc-1", "nav").record.accounts["cpu_limit"]
-    assert (account.need, account.cause) == (1000, "PERF")
+    mark = bench.component.state.known("hpc-1", "nav").record.marks["cpu_limit"]
+    assert (mark.earned, mark.cause) == (1000, "PERF")
 
 
 def test_a_failed_raise_that_the_agent_has_passed_does_not_delay_the_way_back(tmp_path):
@@ -30,10 +30,6 @@ def test_a_failed_raise_that_the_agent_has_passed_does_not_delay_the_way_back(tm
     driver.wait(1)
     driver.deliver(state(9, LIMITS.merged(raised), baselines=baselines))
     driver.deliver(recovered("e-2"))
-    driver.using, published = None, []
-    idle = ContainerUse(workload_id="nav", usage=IDLE, limits=LIMITS.merged(raised), cpu_throttled_percent=0)
-    for _ in range(30):
-        published += driver.deliver(ContainerMetrics(node="hpc-1", containers=(idle,))) + driver.wait(1)
-    (back, *_) = published
-    assert back.cause.type is CauseType.RESTORE
-    assert back.target.cpu_limit < 3000
+    driver.runs()
+    (back,) = driver.proposes(Purpose.RETURN, 3000, 1500)
+    assert (back.cause.type, back.target) == (CauseType.RESTORE, Limits(cpu_limit=1500))

@@ -1,24 +1,24 @@
-"""How the estimator counts busy threads."""
+"""How busy threads are counted."""
 
 import pytest
 
 from components.common.measurement.signs import DEFAULT_SIGNS
-from components.policy_manager.measurement.cpu_usage import CpuEstimator
+from components.policy_manager.measurement.cpu_usage import CpuUsage
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerUse
 
 
 def threads_after(*samples):
     """Each sample is a limit that is used up for 0.1 s, with the throttled milliseconds."""
-    estimator = CpuEstimator()
+    usage = CpuUsage()
     for number, (limit, throttled_ms) in enumerate(samples):
         strain = {"cpu_throttled_percent": 100, "cpu_throttled_ms": throttled_ms}
         use = ContainerUse(workload_id="app", usage=Amount(cpu=limit), limits=Limits(cpu_limit=limit), **strain)
-        estimator.add(use, number / 10, DEFAULT_SIGNS)
-    return estimator.threads
+        usage.add(use, number / 10, DEFAULT_SIGNS)
+    return usage.threads
 
 
-def test_one_whole_sample_between_two_steps_of_a_search_gives_a_count():
+def test_one_whole_sample_between_two_raises_gives_a_count():
     assert threads_after((400, 60), (400, 60), (800, 20)) == 1
 
 

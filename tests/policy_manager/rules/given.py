@@ -13,7 +13,7 @@ from components.policy_manager.inputs.effect import Reading, Step
 from components.policy_manager.inputs.facts import Facts, Neighbourhood
 from components.policy_manager.inputs.headroom import Headroom, Peak
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Account, Episode, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Episode, Mark, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.usage import Usage
@@ -48,34 +48,48 @@ def table(*cases):
 
 
 def facts(*, cpu=None, memory=None, weight=None, peak_need=0, **given):
-    """`cpu`, `memory` and `weight` are accounts. The other keywords are fields of `Facts` or of its `Record`."""
-    accounts = {CPU_LIMIT: cpu, MEMORY_LIMIT: memory, WEIGHT: weight}
-    accounts = {name: account for name, account in accounts.items() if account}
+    """`cpu`, `memory` and `weight` are marks. The other keywords are fields of `Facts` or of its `Record`."""
+    marks = {CPU_LIMIT: cpu, MEMORY_LIMIT: memory, WEIGHT: weight}
+    marks = {name: mark for name, mark in marks.items() if mark}
     stored = {field.name: given.pop(field.name) for field in fields(Record) if field.name in given}
     if peak_need:
         stored["headroom"] = Headroom(program="", baseline=200, peaks=(Peak(0, peak_need),))
-    limits = BASELINES | {name: account.given for name, account in accounts.items()}
+    limits = BASELINES | {name: mark.limit for name, mark in marks.items()}
     given["policy"] = PolicySettings(**given.get("policy", {}))
-    usual = {"name": "nav", "now": NOW, "serves": True, "limits": limits}
-    return Facts(record=Record(accounts=accounts, **stored), **usual | given)
+    usual = {"name": "nav", "now": NOW, "serves": True, "limits": limits, "own": BASELINES}
+    return Facts(record=Record(marks=marks, **stored), **usual | given)
 
 
 def cpu_at(limit, **others):
-    """The account of a limit that an action has set, and that is still needed."""
-    return _account(CPU_LIMIT, limit, others)
+    """The mark of a limit that an action has set. Above the baseline, it is a raise."""
+    return _mark(CPU_LIMIT, limit, others)
 
 
 def memory_at(limit, **others):
-    return _account(MEMORY_LIMIT, limit, others)
+    return _mark(MEMORY_LIMIT, limit, others)
 
 
 def weight_at(limit, **others):
-    return _account(WEIGHT, limit, others)
+    return _mark(WEIGHT, limit, others)
 
 
-def _account(name, limit, others):
-    cause = None if limit == BASELINES[name] else CauseType.PERF
-    return Account(**{"baseline": BASELINES[name], "given": limit, "need": limit, "cause": cause} | others)
+def _mark(name, limit, others):
+    raised = {"cause": CauseType.PERF, "earned": limit} if limit > BASELINES[name] else {}
+    return Mark(**{"limit": limit, "stand_in": BASELINES[name]} | raised | others)
+
+
+def preallocated(at, limit, **others):
+    """`at` is `cpu_at` or `memory_at`."""
+    return at(limit, **{"cause": CauseType.RESTORE, "earned": 0, "preallocated": True} | others)
+
+
+def lent(at, limit):
+    return at(limit, cause=CauseType.LEND, lent_to="camera")
+
+
+def loan(limit):
+    """The CPU limit with which a background job borrows."""
+    return cpu_at(limit, cause=CauseType.LEND, earned=0)
 
 
 def episode(**others):
@@ -147,16 +161,15 @@ def refuses(*arguments, **others):
     return {refused.limit: refused}.get
 
 
-def workload(name="nav", memory=None, policy=None, **others):
-    """A running workload. `memory` is its account."""
-    limits = Limits(cpu_limit=200, memory_limit=memory.given if memory else 100)
+def workload(name="nav", policy=None, limits=BASELINES, **others):
+    """A running workload."""
+    limits = Limits(**limits)
     return Workload(
         "hpc-1",
         name,
         policy=PolicySettings(**policy or {}),
-        record=Record(accounts={MEMORY_LIMIT: memory} if memory else {}),
         reported=Reported(state(actual=limits, workload=name), NOW),
-        report=ContainerReport(workload_id=name, runtime_id=f"id of {name}", actual=limits),
+        report=ContainerReport(workload_id=name, runtime_id=f"id of {name}", actual=limits, running=True),
         **others,
     )
 
@@ -167,10 +180,10 @@ def bounds(name="nav", most=400, **others):
     return InstantBounds(workload_id=name, runtime_id=f"id of {name}", most=limits, **others)
 
 
-def node(*workloads, free_mib=0, permitted=(), **of_status):
+def node(*workloads, free_cpu=0, free_mib=0, permitted=(), **of_status):
     """A node whose agent has confirmed the bounds in `permitted`."""
-    allocated = Amount(memory=sum(one.allocated(MEMORY_LIMIT, NOW) for one in workloads))
-    total = Amount(cpu=2000, memory=allocated.memory + free_mib)
+    allocated = Amount(cpu=2000, memory=1000)
+    total = allocated + Amount(cpu=free_cpu, memory=free_mib)
     amounts = {"total": total, "reserved": Amount(), "allocated": allocated, "available": total.less(allocated)}
     made = Node("hpc-1", {one.name: one for one in workloads}, NodeCapacity(node="hpc-1", **amounts))
     made.permit = PermitStatus(node="hpc-1", boot_id=0, generation=1, workloads=permitted, **of_status)

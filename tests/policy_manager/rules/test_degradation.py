@@ -1,9 +1,9 @@
 """What an event leads to, and when the watcher may raise a service that has a metric."""
 
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Search
-from components.policy_manager.rules.degradation import decide, gate_is_open
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT
+from components.policy_manager.rules.degradation import decide, maximum_is_open
 from components.policy_manager.rules.ranges import Bound
-from schemas.enums import CauseType, Reason
+from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.metrics import Strain
 from tests.policy_manager.rules.given import (
@@ -19,6 +19,7 @@ from tests.policy_manager.rules.given import (
     episode,
     facts,
     latency,
+    lent,
     memory_at,
     refuses,
     saturated,
@@ -31,7 +32,7 @@ AT_LIMIT = {"cpu": 200, "strain": Strain(cpu_throttled_percent=100), "limits": L
 LATE = degraded(SLOW, **AT_LIMIT)
 HELD_BACK = degraded(THROTTLED, **AT_LIMIT)
 KILLED = degraded(FILLS, strain=Strain(oom_kills=1), limits=Limits(memory_limit=100))
-LENDS = cpu_at(150, need=200, cause=CauseType.LEND, lent_to="camera")
+LENDS = lent(cpu_at, 150)
 BORROWS = {"yields": True, "may_borrow": True}
 
 
@@ -40,7 +41,7 @@ def decision(event=LATE, raising=None, **given):
 
 
 def needs(record):
-    return {name: account.need for name, account in record.accounts.items() if account.need > account.given}
+    return {name: mark.need for name, mark in record.marks.items() if mark.need}
 
 
 @table(
@@ -63,7 +64,7 @@ def needs(record):
     ),
     case("a kill counts after giving up", {MEMORY_LIMIT: 200}, event=KILLED, episode=episode(given_up=MEMORY)),
     case("evidence from the present limits needs no cooldown", {CPU_LIMIT: 400}, ended_at=NOW),
-    case("a lender first gets only its baseline back", {CPU_LIMIT: 200}, cpu=LENDS),
+    case("a lender first asks for nothing above its baseline", {}, cpu=LENDS),
     case("the first event of a metric gets an action beside the watcher", {CPU_LIMIT: 400}, node_moves_cpu=True),
     case(
         "a start gets an action beside the watcher",
@@ -85,12 +86,8 @@ def needs(record):
         node_moves_cpu=True,
         refusal=refuses(CPU_LIMIT, 200),
     ),
-    case(
-        "a lender that is killed gets memory at once", {CPU_LIMIT: 200, MEMORY_LIMIT: 200}, cpu=LENDS, event=KILLED
-    ),
-    case(
-        "a limit that was lowered for no borrower takes a whole step", {CPU_LIMIT: 300}, cpu=cpu_at(150, need=200)
-    ),
+    case("a lender that is killed gets memory at once", {MEMORY_LIMIT: 200}, cpu=LENDS, event=KILLED),
+    case("a limit that was lowered for no borrower takes a whole step", {CPU_LIMIT: 300}, cpu=cpu_at(150)),
     case(
         "a kill at a limit that was rolled back starts from there",
         {MEMORY_LIMIT: 300},
@@ -130,6 +127,7 @@ def test_an_event_that_gets_an_action(given, expected):
         "the watcher follows after the episode's first action",
         (Reason.COOLDOWN, "is moving"),
         episode=episode(steps=(step(latency(450)),)),
+        searched_at=NOW,
         node_moves_cpu=True,
     ),
     case("the agent follows memory", (None, "moment of need"), event=degraded(FILLS), node_moves_memory=True),
@@ -193,9 +191,19 @@ def test_the_need_that_is_recorded_without_an_action(given, expected):
     case("it is always open if throttling is enough", True, by_throttling=True),
     case("it is always open with preallocation", True, preallocates=CPU),
     case("it opens when a late service is short of CPU", True, episode=episode(short=CPU)),
-    case("it is open while a late service searches", True, episode=episode(), search=Search(from_limit=200)),
+    case("it is open once a late service has asked for CPU", True, episode=episode(), searched_at=NOW),
     case("it stays closed if it is late for another reason", False, episode=episode()),
-    case("it stays closed with patience", False, episode=episode(short=CPU), policy={"patience": 2}),
+    case(
+        "it stays closed until the first event is answered",
+        False,
+        episode=episode(short=CPU),
+        pending_event_id="event",
+    ),
+    case("it stays closed until the first action is granted", False, episode=episode(short=CPU), awaits_room=True),
+    case("a later action does not close it", True, episode=episode(short=CPU), cpu=cpu_at(400), awaits_room=True),
+    case("it closes when raises did not help", False, by_throttling=True, episode=episode(given_up=CPU)),
+    case("that of a job is open during its episode", True, serves=False, episode=episode(short=CPU)),
+    case("that of a job closes afterwards", False, serves=False, cpu=cpu_at(400)),
     case("it stays open while the service keeps a raise", True, cpu=cpu_at(400)),
     case("it stays open while a peak is remembered", True, peak_need=400),
     case("it closes after a useless raise", False, cpu=cpu_at(400), useless_until=UNTIL_NEXT_RAISE),
@@ -203,19 +211,17 @@ def test_the_need_that_is_recorded_without_an_action(given, expected):
         "it closes if the service is in time and still saturated",
         False,
         cpu=cpu_at(400),
-        search=Search(from_limit=200),
         usage=saturated(400),
         recovered_at=NOW - 1,
     ),
     case(
-        "it stays open during a later search",
+        "it stays open if the service is in time and has enough",
         True,
         cpu=cpu_at(400),
-        search=Search(from_limit=200),
         usage=using(limit=400),
         recovered_at=NOW - 1,
     ),
 )
-def test_the_gate(given, expected):
-    by_throttling = given.pop("by_throttling", False)
-    assert gate_is_open(facts(**given), by_throttling=by_throttling) is expected
+def test_the_maximum_of_cpu(given, expected):
+    terms = {name: given.pop(name, False) for name in ("by_throttling", "awaits_room")}
+    assert maximum_is_open(facts(**given), **terms) is expected

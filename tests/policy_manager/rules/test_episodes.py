@@ -1,6 +1,6 @@
 """How events and actions begin, continue and end the record of an episode."""
 
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, UNTIL_NEXT_RAISE, Search
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT
 from components.policy_manager.rules import episodes
 from components.policy_manager.rules.bottlenecks import Finding
 from schemas.diagnosis import Bottleneck
@@ -22,6 +22,7 @@ from tests.policy_manager.rules.given import (
     episode,
     facts,
     latency,
+    preallocated,
     recovered,
     saturated,
     step,
@@ -29,13 +30,14 @@ from tests.policy_manager.rules.given import (
 )
 
 LATE = episode(reading=latency(450))
+BUSY = episode(reading=latency(450), urgent=False)
 RAISE = step(latency(450, ago=5))
 
 
-def action(to=400, cause=CauseType.PERF, *, limit=CPU_LIMIT, dry_run=False, **of_cause):
-    """From the baseline."""
-    limits = {"current": Limits(**BASELINES), "target": Limits(**{limit: to})}
-    names = {"action_id": "action", "node": "hpc-1", "workload_id": "nav"}
+def action(to=400, cause=CauseType.PERF, *, limit=CPU_LIMIT, before=200, dry_run=False, **of_cause):
+    """`before` is the CPU limit. The others are at their baselines."""
+    limits = {"current": Limits(**BASELINES | {CPU_LIMIT: before}), "target": Limits(**{limit: to})}
+    names = {"action_id": "act-event", "node": "hpc-1", "workload_id": "nav"}
     return ScalingAction(**names, **limits, dry_run=dry_run, cause=Cause(type=cause, **of_cause))
 
 
@@ -51,12 +53,6 @@ def action(to=400, cause=CauseType.PERF, *, limit=CPU_LIMIT, dry_run=False, **of
         episode=episode(episode_id="earlier", given_up=CPU, steps=(RAISE,)),
     ),
     case("it notes the peak need", {"peak_need": 700}, peak_need=700),
-    case(
-        "it notes the peak need from before an open search",
-        {"peak_need": 300},
-        peak_need=700,
-        search=Search(from_limit=200, peak_need=300),
-    ),
 )
 def test_the_episode_after_an_event(given, expected):
     event = given.pop("event", degraded(SLOW))
@@ -75,13 +71,13 @@ def test_the_limit_of_a_kill(given, expected):
 
 @table(
     case("it stays while the event shows the shortage", 400, short=True),
-    case("it is dropped when the shortage is over", 200, short=False),
+    case("it is dropped when the shortage is over", 0, short=False),
     case("one event does not outweigh the samples", 400, short=False, usage=saturated(200)),
 )
 def test_an_unmet_need(given, expected):
     found = {CPU_LIMIT: Finding(given.pop("short"), "evidence", Bottleneck.CPU_LIMIT)}
     before = facts(cpu=cpu_at(200, need=400), episode=LATE, **given)
-    assert episodes.with_findings(before, found).accounts[CPU_LIMIT].need == expected
+    assert episodes.with_findings(before, found).marks[CPU_LIMIT].need == expected
 
 
 @table(
@@ -110,14 +106,25 @@ def test_a_recovery(given, expected):
 def test_an_episode_that_just_ends_leaves_no_verdict_and_no_unmet_need():
     record = episodes.end_episode(facts(cpu=cpu_at(400, need=800), episode=episode(steps=(RAISE,))))
     assert (record.episode, record.results, record.recovered_at) == (None, (), NOW)
-    assert record.accounts[CPU_LIMIT].need == 400
+    assert (record.marks[CPU_LIMIT].need, record.marks[CPU_LIMIT].earned) == (0, 400)
 
 
 @table(
-    case("a raise may be kept as spare", {"given": 400, "baseline": 200, "with_spare": 400}, action=action()),
     case(
-        "a boost is not kept as spare",
-        {"given": 400, "with_spare": 0},
+        "a raise is earned, and answers the need",
+        {"limit": 400, "earned": 400, "need": 0},
+        action=action(),
+        cpu=cpu_at(200, need=400),
+    ),
+    case(
+        "a smaller raise leaves the need",
+        {"earned": 300, "need": 400},
+        action=action(300),
+        cpu=cpu_at(200, need=400),
+    ),
+    case(
+        "a boost is not earned",
+        {"limit": 400, "earned": 0},
         action=action(400, CauseType.STARTUP_BOOST),
     ),
     case(
@@ -126,43 +133,40 @@ def test_an_episode_that_just_ends_leaves_no_verdict_and_no_unmet_need():
         action=action(100, CauseType.LEND, for_workload="camera"),
     ),
     case("a lender without a borrower names itself", {"lent_to": "nav"}, action=action(100, CauseType.LEND)),
-    case("a loan is no lending", {"lent_to": None, "borrowing": True}, action=action(900, CauseType.LEND)),
+    case("a loan is no lending", {"lent_to": None, "is_loan": True}, action=action(900, CauseType.LEND)),
     case(
         "preallocation is marked",
-        {"preallocated": True, "with_spare": 0},
+        {"preallocated": True, "earned": 0},
         action=action(800, CauseType.RESTORE, preallocation=True),
         preallocates=CPU,
     ),
     case(
-        "after preallocation is switched off, what is needed is spare",
-        {"preallocated": False, "with_spare": 400},
-        action=action(400, CauseType.RESTORE),
-        cpu=cpu_at(800, need=400, preallocated=True),
+        "after preallocation is switched off, what is left is a raise",
+        {"preallocated": False, "earned": 400},
+        action=action(400, CauseType.RESTORE, before=800, preallocation=True),
+        cpu=preallocated(cpu_at, 800),
     ),
     case(
-        "an action replaces an instant change",
+        "an event's action replaces an instant change",
         {"instant_at": None},
-        action=action(),
+        action=action(event_id="event"),
         cpu=cpu_at(200, instant_at=NOW),
     ),
+    case("a raise that the node has proposed counts as its own", {"instant_at": NOW}, action=action()),
 )
-def test_the_account_after_an_action(given, expected):
+def test_the_mark_after_an_action(given, expected):
     done = given.pop("action")
-    account = episodes.applied(facts(**given), done, generation=8).accounts[CPU_LIMIT]
-    assert {name: getattr(account, name) for name in expected} == expected
+    mark = episodes.applied(facts(**given), done, generation=8).marks[CPU_LIMIT]
+    assert {name: getattr(mark, name) for name in expected} == expected
 
 
 @table(
     case("a raise waits", 1),
     case("a change for another cause does not wait", 0, action=action(400, CauseType.MODE)),
     case("a dry run does not wait", 0, action=action(dry_run=True)),
-    case(
-        "a job's return to what it had does not wait",
-        0,
-        episode=episode(reading=latency(450), urgent=False),
-        cpu=cpu_at(200, with_spare=400),
-    ),
-    case("a late service's return to what it had waits", 1, cpu=cpu_at(200, with_spare=400)),
+    case("a job's raise that the node has proposed does not wait", 0, episode=BUSY),
+    case("a job's raise for an event waits", 1, episode=BUSY, action=action(event_id="event")),
+    case("the weight of its rank does not wait", 0, action=action(4096, limit=WEIGHT), rival="radio"),
 )
 def test_which_action_waits_for_a_verdict(given, expected):
     done = given.pop("action", action())

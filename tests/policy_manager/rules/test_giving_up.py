@@ -1,7 +1,7 @@
 """Which raises are taken back, and when they are tried again."""
 
 from components.policy_manager.inputs.effect import Result
-from components.policy_manager.inputs.record import MEMORY_LIMIT, GaveUp
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp
 from components.policy_manager.rules.giving_up import after_event, give_up, reconsider, takes_all
 from tests.policy_manager.rules.given import (
     CPU,
@@ -59,9 +59,10 @@ def given_up(*, undo=True, killed_at_mib=0, used=400, **given):
     case("they return no further than the minimum", ([300, 100], CPU | MEMORY), policy={"min": {"cpu": "300m"}}),
     case("memory stays after a kill", ([200, 200], CPU), killed_at_mib=100),
 )
-def test_the_needs_after_giving_up(given, expected):
+def test_the_limits_after_giving_up(given, expected):
     record = given_up(**given)
-    assert ([account.need for account in record.accounts.values()], record.episode.given_up) == expected
+    back_to = record.episode.gave_up.back_to
+    assert ([back_to.get(CPU_LIMIT, 400), back_to.get(MEMORY_LIMIT, 200)], record.episode.given_up) == expected
 
 
 @table(

@@ -1,8 +1,20 @@
 """What a workload gets before it needs it."""
 
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
-from components.policy_manager.rules.preallocation import mark_accounts, target, why_denied
-from tests.policy_manager.rules.given import CPU, MEMORY, case, cpu_at, episode, facts, memory_at, table, using
+from components.policy_manager.rules.preallocation import mark_raises, target
+from components.policy_manager.rules.ranges import why_not_preallocated
+from tests.policy_manager.rules.given import (
+    CPU,
+    MEMORY,
+    NOW,
+    case,
+    cpu_at,
+    episode,
+    facts,
+    memory_at,
+    table,
+    using,
+)
 
 
 @table(
@@ -32,7 +44,7 @@ def test_the_target_for_cpu_and_memory(given, expected):
 )
 def test_why_cpu_and_memory_are_denied(given, expected):
     before = facts(**{"preallocates": CPU | MEMORY} | given)
-    assert (why_denied(before, CPU_LIMIT), why_denied(before, MEMORY_LIMIT)) == expected
+    assert (why_not_preallocated(before, CPU_LIMIT), why_not_preallocated(before, MEMORY_LIMIT)) == expected
 
 
 @table(
@@ -41,4 +53,16 @@ def test_why_cpu_and_memory_are_denied(given, expected):
     case("a raise without the switch does not count", False, cpu=cpu_at(400)),
 )
 def test_what_counts_as_preallocated(given, expected):
-    assert mark_accounts(facts(**given)).accounts[CPU_LIMIT].preallocated is expected
+    assert mark_raises(facts(**given)).marks[CPU_LIMIT].preallocated is expected
+
+
+@table(
+    case("it becomes preallocation when the need is over", 200),
+    case("it stays during the episode", 400, episode=episode()),
+    case("it stays just after the raise", 400, raised_at=NOW - 1),
+    case("it stays above the target", 900, cpu=cpu_at(900)),
+)
+def test_what_is_left_of_a_raise_beside_preallocation(given, expected):
+    assert (
+        mark_raises(facts(**{"cpu": cpu_at(400), "preallocates": CPU} | given)).marks[CPU_LIMIT].earned == expected
+    )

@@ -1,8 +1,11 @@
 """When the help for a start, or a configured boost, begins and ends."""
 
+from dataclasses import replace
+
 import pytest
 
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO
+from components.policy_manager.rules.permit import returns_after_s
 from components.policy_manager.rules.startup import after_event, end_if_due
 from tests.policy_manager.rules.given import (
     FAST,
@@ -26,7 +29,7 @@ STARTS = degraded(THROTTLED, starting=True)
     case("a throttled start is helped for two minutes", NOW + 120, event=STARTS, boost_until=LONG_AGO),
     case("another event does not prolong the help", NOW + 30, event=STARTS),
     case("a caller's start is not its own", LONG_AGO, event=STARTS, name="database", boost_until=LONG_AGO),
-    case("its first answer ends the help once the start has left the need", NOW + 3.8, event=degraded(SLOW)),
+    case("its first answer ends the help once the start has left the mean", NOW + 1.9, event=degraded(SLOW)),
     case("the kernel's counters do not end the help", NOW + 30, event=recovered(THROTTLED)),
     case("a good metric ends a boost at once", LONG_AGO, event=recovered(FAST), policy=BOOST),
     case("a bad metric does not end a boost", NOW + 30, event=degraded(SLOW), policy=BOOST),
@@ -40,12 +43,13 @@ def test_the_end_of_a_start_after_an_event(given, expected):
 
 
 @table(
-    case("a start that lasts keeps its spare", (NOW + 1, 800, LONG_AGO), boost_until=NOW + 1),
-    case("after the help there is no spare, and its usage is no peak", (LONG_AGO, 0, NOW), boost_until=NOW),
-    case("a boost leaves the spare alone", (LONG_AGO, 800, LONG_AGO), boost_until=NOW, policy=BOOST),
-    case("a workload that got no help keeps its spare", (LONG_AGO, 800, LONG_AGO)),
+    case("a start that lasts keeps its raise", (NOW + 1, 3600, LONG_AGO), boost_until=NOW + 1),
+    case("after the help it returns quickly, and its usage is no peak", (LONG_AGO, 2, NOW), boost_until=NOW),
+    case("a boost leaves the raise alone", (LONG_AGO, 3600, LONG_AGO), boost_until=NOW, policy=BOOST),
+    case("a workload that got no help keeps its raise", (LONG_AGO, 3600, LONG_AGO)),
 )
 def test_what_is_left_of_a_start(given, expected):
-    record = end_if_due(facts(cpu=cpu_at(800, need=300, with_spare=800), **given))
-    assert (record.boost_until, record.accounts[CPU_LIMIT].with_spare, record.useless_until) == expected
-    assert record.accounts[CPU_LIMIT].need == 300
+    before = facts(cpu=cpu_at(800), **given)
+    record = end_if_due(before)
+    after_s = returns_after_s(replace(before, record=record), CPU_LIMIT)
+    assert (record.boost_until, after_s, record.useless_until) == expected

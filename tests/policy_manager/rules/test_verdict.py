@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from components.policy_manager.inputs.effect import Result
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT
+from components.policy_manager.rules.ranges import cap
 from components.policy_manager.rules.verdict import at_recovery, conclude, while_late
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.enums import CauseType
@@ -43,6 +44,12 @@ def verdict_of(before, record):
     """The verdict and its doubt; None: none is due."""
     concluded = conclude(replace(before, record=record))
     return concluded and (concluded[1], record.results[0].doubt)
+
+
+def kept(before, record, name):
+    """The limit that the workload may keep."""
+    most = cap(replace(before, record=record), name)
+    return most.limit if most else before.limits[name]
 
 
 def result(*steps, ago=0, **others):
@@ -148,7 +155,6 @@ GROWS = latency(450, ago=30, slope=100)
         "without undo a hang keeps the raise", (DID_NOT_HELP, 400), policy={"max": {"cpu": "400m"}, "undo": False}
     ),
     case("the verdict waits while another raise is possible", WAITS, policy={}),
-    case("patience ends the search at once", TAKEN_BACK, policy={"patience": 1}),
     case("a queue has 20 s to drain", WAITS, episode=after(latency(450, ago=19), reading=HUNG, short=CPU)),
     case(
         "a slow metric has six samples to show it",
@@ -161,7 +167,10 @@ GROWS = latency(450, ago=30, slope=100)
         episode=after(BEFORE, reading=latency(450, cpu=400, interval_s=4.5), short=CPU),
     ),
     case(
-        "the time to drain begins anew with the watcher's raise", (None, 800), cpu=cpu_at(800, instant_at=NOW - 5)
+        "the time to drain begins anew with the watcher's raise",
+        (None, 800),
+        cpu=cpu_at(800, instant_at=NOW - 5),
+        policy={"max": {"cpu": "800m"}},
     ),
     case("the verdict waits while the metric moves", WAITS, previous=latency(600)),
     case(
@@ -179,7 +188,7 @@ GROWS = latency(450, ago=30, slope=100)
         weight=weight_at(4096),
         node_moves_cpu=True,
     ),
-    case("a raise that a neighbour has taken is not judged", (None, 400), cpu=cpu_at(200, need=400)),
+    case("a raise that a neighbour has taken is not judged", (None, 200), cpu=cpu_at(200)),
     case("a better metric keeps the raise", (HELPED, 400), episode=after(BEFORE, reading=latency(350, cpu=400))),
     case(
         "a queue that drains keeps the raise",
@@ -217,21 +226,14 @@ GROWS = latency(450, ago=30, slope=100)
         (CANNOT_TELL, 400),
         episode=after(BY_KERNEL, reading=replace(BY_KERNEL, at=NOW)),
     ),
-    case("patience waits for that many raises", WAITS, policy={"patience": 2}),
-    case(
-        "patience waits while the raises change the metric",
-        WAITS,
-        policy={"patience": 1},
-        episode=after(BEFORE, reading=latency(600, cpu=400), short=CPU),
-    ),
     case("a metric that stays the same does not put the verdict off", TAKEN_BACK, previous=HUNG),
     case("a need that the node cannot meet does not put it off", TAKEN_BACK, cpu=cpu_at(400, need=800), policy={}),
     case(
         "a need that others may still give way to puts it off",
-        (None, 800),
+        WAITS,
         cpu=cpu_at(400, need=800),
         policy={},
-        waits_for_extra=True,
+        others_hold_extra=lambda _name: True,
     ),
     case(
         "a caught mean loses the raise after five minutes",
@@ -269,13 +271,13 @@ GROWS = latency(450, ago=30, slope=100)
         episode=episode(preallocation=step(BEFORE), reading=HUNG, short=CPU),
     ),
 )
-def test_the_verdict_and_the_cpu_need_of_a_service_that_stays_late(given, expected):
+def test_the_verdict_and_the_cpu_limit_of_a_service_that_stays_late(given, expected):
     previous = given.pop("previous", None)
     scene = {"cpu": cpu_at(400), "policy": {"max": {"cpu": "400m"}}}
     before = facts(**scene | {"episode": after(BEFORE, reading=HUNG, short=CPU)} | given)
     record = while_late(before, previous)
     judged = verdict_of(before, record)
-    assert (judged and judged[0], record.accounts[CPU_LIMIT].need) == expected
+    assert (judged and judged[0], kept(before, record, CPU_LIMIT)) == expected
 
 
 @table(
@@ -285,8 +287,8 @@ def test_the_verdict_and_the_cpu_need_of_a_service_that_stays_late(given, expect
 def test_the_memory_of_files_that_never_fit(given, expected):
     raised = step(latency(1200, ago=30), MEMORY_LIMIT, to=200)
     late = episode(steps=(raised,), reading=latency(given["value"]), short=MEMORY, diagnoses=(REREADS,))
-    before = facts(memory=memory_at(200), policy={"max": {"memory": "200Mi"}}, episode=late)
-    assert while_late(before, None).accounts[MEMORY_LIMIT].need == expected
+    before = facts(memory=memory_at(200), policy={"max": {"memory": "200Mi"}}, episode=late, memory_peak=50)
+    assert kept(before, while_late(before, None), MEMORY_LIMIT) == expected
 
 
 @table(
@@ -334,7 +336,7 @@ def test_the_last_verdict_after_a_relapse(given, expected):
 
 
 KILLED = result(MORE_MEMORY, killed_at_mib=100)
-ON_TRIAL = memory_at(200, on_trial_from=100)
+FOR_USAGE = (result(step(replace(BEFORE, metric="memory_percent", value=95, threshold=80), MEMORY_LIMIT, to=200)),)
 
 
 @table(
@@ -342,12 +344,17 @@ ON_TRIAL = memory_at(200, on_trial_from=100)
     case("it has helped when the usage passes the kill", HELPED, results=(KILLED,), usage=using(memory=120)),
     case("nobody can tell once it is taken back", CANNOT_TELL, results=(KILLED,), memory=memory_at(100)),
     case("nobody can tell after the next kill", CANNOT_TELL, results=(KILLED, KILLED)),
-    case("a raise on trial waits", None, memory=ON_TRIAL),
+    case("a raise for high usage waits while that grows", None, results=FOR_USAGE, usage=using(memory=95)),
     case(
-        "it has helped when the usage passes the earlier limit", HELPED, memory=ON_TRIAL, usage=using(memory=120)
+        "it has helped when the usage passes the earlier limit", HELPED, results=FOR_USAGE, usage=using(memory=120)
     ),
-    case("it was needless if the trial takes it back", NEEDLESS, memory=memory_at(200, need=100)),
-    case("a raise that needed no trial has helped", HELPED),
+    case(
+        "it was needless if the usage stays below for 20 s",
+        NEEDLESS,
+        results=FOR_USAGE,
+        usage=using(memory=95, seconds=20),
+    ),
+    case("a raise that made a service faster has helped", HELPED),
 )
 def test_the_verdict_on_memory(given, expected):
     concluded = conclude(facts(**{"memory": memory_at(200), "results": (result(MORE_MEMORY),)} | given))
@@ -356,7 +363,7 @@ def test_the_verdict_on_memory(given, expected):
 
 @table(
     case("a raise that helped keeps its peak", (550, False), better=True),
-    case("a useless raise loses its peak, and its spare makes no new one", (0, True), better=False),
+    case("a useless raise loses its peak, and its usage makes no new one", (0, True), better=False),
     case("an earlier peak stays", (300, False), better=False, peak_need=300),
 )
 def test_the_remembered_peak_after_a_verdict(given, expected):
