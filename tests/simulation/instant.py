@@ -188,7 +188,8 @@ class Instant:
             drifts = record.sync_state is SyncState.DRIFT_DETECTED and (
                 old is None or old.sync_state is not record.sync_state
             )
-            for name in record.mismatched if drifts else ():
+            # A new run lacks its desired limits whatever the watcher has given it by the time that it is seen.
+            for name in record.mismatched if drifts and record.confirmed_start == record.start else ():
                 if self._is_only_instant(record, name, record.in_force.number(name)):
                     raise Violation(KEPT, f"{record.key}: {name} is called drift: {record.message}")
             released = old is not None and old.managed and not record.managed and old.start == record.start

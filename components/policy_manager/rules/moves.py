@@ -83,7 +83,9 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
     refused, free = workload.refusals.get(name), node.free_for(workload, name)
     was_short = refused is not None and refused.shortage is not None
     fits = free is not None and wanted[0].limit - limit <= free and not (was_short or facts.refusal(name))
-    if fits or (name == CPU_LIMIT and facts.borrows):
+    if name == CPU_LIMIT and facts.borrows:  # its floor is a part of its loan, and takes no capacity
+        return _as_move(facts, name, wanted[0]._replace(cause=CauseType.LEND))
+    if fits:
         return _as_move(facts, name, wanted[0])
     if not _is_on_node(workload):
         return _raise_for_start(node, plan, name, wanted[0])
