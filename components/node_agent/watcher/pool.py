@@ -86,8 +86,10 @@ class Pool:
         return self._write(state, change, now)
 
     def propose(self, change: Change, purpose: Purpose, now: float, taker: str | None = None) -> None:
-        """Leave a change to an action."""
+        """Leave a change to an action. A new plan may have removed either container since the look began."""
         key, members = change.container_id, self.plan["members"]
+        if key not in members:
+            return
         proposal = Proposal(
             workload_id=members[key]["name"],
             runtime_id=key,
@@ -95,19 +97,29 @@ class Pool:
             before=change.before,
             after=change.after,
             purpose=purpose,
-            for_workload=members[taker]["name"] if taker else None,
+            for_workload=members[taker]["name"] if taker and taker in members else None,
         )
         self.proposals.add(proposal, members[key], now)
 
     def planned(self, state: State, name: str, taker: str | None, now: float) -> Budget:
-        """The budget once the urgent proposals are carried out, and all but `taker` have what they are owed."""
+        """The budget once the urgent proposals are carried out, and all but `taker` have what they are owed.
+
+        The raise that is proposed for `taker` does not count, because its room may be only proposed too.
+        """
         self.proposals.expire(self.limit, now)
-        return self.budget(state, name, now).having(self.proposals.limits(name)).with_floors(taker)
+        budget, proposed = self.budget(state, name, now), {}
+        for key, after in self.proposals.limits(name).items():
+            has = budget.allocated[key]
+            if after > has:
+                proposed[key] = has if key == taker else after
+            elif has == self.limit(key, name):  # otherwise, a call is raising it
+                proposed[key] = after
+        return budget.having(proposed).with_floors(taker)
 
     def in_force(self, budget: Budget) -> Budget:
         """A planned budget without the decreases that are only proposed. A write must fit into this."""
-        waiting = self.proposals.limits(budget.name, Purpose.ROOM)
-        return budget.having({key: self.limit(key, budget.name) or limit for key, limit in waiting.items()})
+        waiting = self.proposals.before_room(budget.name)
+        return budget.having({key: max(budget.allocated[key], limit) for key, limit in waiting.items()})
 
     def may_lower(self, state: State, key: str, name: str, now: float) -> bool:
         """Whether no call and no action is about to lower a limit."""

@@ -84,7 +84,8 @@ class RangeControl:
         return partial(self._keeps[name], now)
 
     def _reports(self, changes: list[Change], gainer: str | None, now: float) -> Iterator[Report]:
-        for_workload = {"for_workload": self._pool.plan["members"][gainer]["name"]} if gainer else {}
+        member = self._pool.plan["members"].get(gainer) if gainer else None  # a new plan may have removed it
+        for_workload = {"for_workload": member["name"]} if member else {}
         return (self._report(change, now) | for_workload | {"makes_room": True} for change in changes)
 
     def _serve(self, one: Watched, name: str, now: float) -> Iterator[Report]:
@@ -175,7 +176,7 @@ class RangeControl:
     def _lend_idle_cpu(self, now: float) -> None:
         pool, usage = self._pool, self._usage
         borrowers = [one for one in self._watched.values() if "most_borrowed" in one.member]
-        borrowers = [one for one in borrowers if CPU in one.member["counts_up_to"]]
+        borrowers = [one for one in borrowers if CPU in one.member["counts_up_to"] and CPU in one.member["least"]]
         self._borrowed_at = {one.key: self._borrowed_at.get(one.key, -math.inf) for one in borrowers}
         if not (borrowers and usage.is_due(now)):
             return
@@ -229,5 +230,5 @@ def _gainer(plan: Plan, name: str, now: float) -> str | None:
     """For whom room is made: a container that is owed capacity, or else one that has just started."""
     members = plan["members"]
     owed = (key for key, one in members.items() if one["owed"].get(name, 0) > one["limits"].get(name, 0))
-    newest = max(members, key=lambda key: members[key]["started_at"])
-    return next(owed, newest if now - members[newest]["started_at"] < CALM_S else None)
+    new = (key for key, one in members.items() if now - one["started_at"] < CALM_S)
+    return next(owed, max(new, key=lambda key: members[key]["started_at"], default=None))

@@ -66,6 +66,14 @@ class Proposals:
             if key[1] == name and proposal["purpose"] in (purposes or _URGENT) and key not in self._observed
         }
 
+    def before_room(self, name: str) -> Amounts:
+        """The limits that are proposed to make room, as they still are. That includes the observed ones."""
+        return {
+            key[0]: proposal["before"]
+            for key, (_, proposal) in self._standing.items()
+            if key[1] == name and proposal["purpose"] == Purpose.ROOM
+        }
+
     def take(self) -> list[Proposal]:
         """The news since the last call."""
         if not self._news:

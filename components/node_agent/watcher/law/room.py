@@ -51,7 +51,7 @@ def lowest_for(member: Member, name: str, rank: int, budget: Budget) -> int | No
     Nobody lends while the floors exceed the node, because nothing could be given back.
     """
     own = range_of(member, name)
-    if "lowest" not in own or rank < own["lowest_for"]:
+    if "lowest" not in own or rank < own.get("lowest_for", 0):
         return None
     floors = {key: one["least"][name] for key, one in budget.members.items() if name in one["least"]}
     return own["lowest"] if rank == FLOOR_RANK or budget.having(floors).free(None) >= 0 else None
