@@ -6,6 +6,12 @@ import queue
 from pathlib import Path
 
 from components.node_agent.permit import supervisor
+from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.kernel.cgroup import MIB, CgroupFiles
+from components.node_agent.watcher.plan import CPU, MEMORY, Place
+from components.node_agent.watcher.pool import Pool
+from schemas.proposals import Purpose
+from tests.node_agent.watcher.node import member_of, plan_of, proposal_of
 from tests.requirements import require
 
 SLOW_START = """import time; time.sleep(0.5); print('{"problem": "first words"}', flush=True); time.sleep(60)"""
@@ -35,6 +41,30 @@ def test_each_kind_of_measurement_is_passed_on(monkeypatch, tmp_path):
         assert [posted.get(timeout=30) for _ in lines] == [supervisor.WatcherMeasured(**one) for one in lines]
     finally:
         watcher.close()
+
+
+def test_the_real_watcher_relays_a_proposal_and_its_end(tmp_path):
+    (box := tmp_path / "box").mkdir()
+    texts = {"cpu.max": "20000 100000", "cpu.stat": "usage_usec 0\nthrottled_usec 0", "memory.max": 64 * MIB}
+    for name, text in texts.items():
+        (box / name).write_text(f"{text}\n")
+    place = Place(version=2, cpu=[str(box)], memory=[str(box)], cpu_time=str(box), period_us=100_000)
+    app = member_of("app", {CPU: 200, MEMORY: 64}, place=place, ranges={CPU: {"proposes": True, "need": 400}})
+    pool = Pool(SharedFiles(str(tmp_path / "run")), lambda _id, member: CgroupFiles(member["place"]))
+    pool.install(plan_of({CPU: 1000, MEMORY: 256}, {"app": app}), 0)
+    posted = queue.SimpleQueue()
+    watcher = supervisor.Supervisor(tmp_path / "run", posted.put)
+    try:
+        watcher.start()
+        assert posted.get(timeout=30) == supervisor.WatcherProposed(proposal_of(purpose=Purpose.NEED))
+        assert (box / "cpu.max").read_text() == "20000 100000\n"
+        pool.cgroups["app"].set_limit(CPU, 400)
+        while (news := posted.get(timeout=30)) == supervisor.WatcherProposed(proposal_of(purpose=Purpose.NEED)):
+            pass  # on a slow machine, it was repeated meanwhile
+        assert news == supervisor.WatcherProposed(proposal_of(purpose=None))
+    finally:
+        watcher.close()
+        pool.close()
 
 
 def test_the_watcher_raises_the_priority_of_its_own_scheduling_group_and_of_no_other(tmp_path):

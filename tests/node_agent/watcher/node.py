@@ -5,11 +5,12 @@ from dataclasses import dataclass
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.runtime import Container, ContainerState
 from components.node_agent.watcher.meters.pressure import per_processor
-from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan, Proposal
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
-from schemas.instant import InstantChange
+from schemas import instant
 from schemas.limits import Limits
+from schemas.proposals import Purpose
 from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, Cpu, Group, ProcessorTimes
 from tests.fixtures.instant import SharedMemory
 
@@ -115,6 +116,12 @@ def plan_of(size, members, **fields):
     return Plan(ceiling=size, grantable=size, kept_for_host=0, host_margin=None, members=members) | fields
 
 
+def proposal_of(name="app", after=400, purpose=Purpose.SHORTAGE):
+    return Proposal(
+        workload_id=name, runtime_id=name, limit=CPU, before=200, after=after, purpose=purpose, for_workload=None
+    )
+
+
 def running(name):
     return Container(name, name, ContainerState.RUNNING, "image", 1, 4711)
 
@@ -140,7 +147,8 @@ class Node:
             lambda: {one: (one.cpuset, one.used_us) for one in self.cgroups.values()},
             lambda: self.cpu.host_load,
         )
-        self.agent, self.watcher = self.new_agent(in_use=True), Watcher(self._pool(), self.times)
+        self.agent, self.pool, self.proposals = self.new_agent(in_use=True), self._pool(), []
+        self.watcher = Watcher(self.pool, self.times)
 
     def new_agent(self, *, in_use):
         return SharedPool(self._pool(), NoWatcher(), lambda: self.now, in_use=in_use)
@@ -182,8 +190,12 @@ class Node:
             each_step()
             self.cpu.run(self.cgroups.values(), STEP_US)
             for report in self.watcher.look(self.now):
-                InstantChange(node="node", **report)  # the agent must be able to publish each report
+                instant.InstantChange(node="node", **report)  # the agent must be able to publish each report
                 self.reports.append(report)
+            for proposal in self.pool.proposals.take():
+                if proposal["purpose"]:
+                    instant.Proposal(**proposal)
+                self.proposals.append(proposal)
 
     def grow(self, name, to, mib_s, field="used"):
         """Let memory grow after a rest. Returns whether it stayed within the limit."""

@@ -151,13 +151,21 @@ def test_equals_share_evenly():
     assert list(node.limits(CPU).values()) == pytest.approx([500] * 3, abs=30)
 
 
-@pytest.mark.parametrize("roles", [(None, None), ("job", "service")])
-def test_only_a_service_with_a_new_permit_takes_cpu_that_is_in_use(roles):
+@pytest.mark.parametrize(("roles", "priority"), [((None, None), 100), (("job", "service"), 0)])
+def test_only_a_higher_rank_takes_cpu_that_is_in_use(roles, priority):
     node = Node(cpu=1000)
     serve(node, "low", 800, load=1000, priority=0, role=roles[1])
-    serve(node, "high", load=600, priority=100, role=roles[0])
+    serve(node, "high", load=600, priority=priority, role=roles[0])
     node.run(3)
     assert not node.reports
+
+
+def test_a_job_of_a_higher_priority_gets_cpu_that_is_in_use_by_an_action():
+    node = Node(cpu=1000)
+    low = serve(node, "low", 800, load=1000, priority=0)
+    job = serve(node, "job", load=600, priority=100, role="job")
+    node.run(2)
+    assert job.limits[CPU] == 200 < node.proposals[-1]["after"] == 1000 - low.limits[CPU]
 
 
 @pytest.mark.parametrize("seed", range(20))
