@@ -136,9 +136,10 @@ def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> d
     for record in records:
         if (asked := (request.owed or {}).get(record.name)) is not None:
             more = amount_of(asked.only(ROOMS).numbers).less(work.allocated(record))
-            room = left.less(capacity.allocated + spare.get(record.name, Amount()))
-            if more.less(room) == Amount():
-                owed[record.name], left = asked.only(ROOMS), left.less(more)
+            own = spare.get(record.name, Amount())
+            if more.less(left.less(capacity.allocated + own)) == Amount():
+                kept = Amount(cpu=own.cpu if more.cpu else 0, memory=own.memory if more.memory else 0)
+                owed[record.name], left = asked.only(ROOMS), left.less(more + kept)
         row, limit = work.ledger.open_row(record.key), record.in_force.memory_limit
         if row and limit and (row.target.memory_limit or 0) > limit:
             owed[record.name] = owed.get(record.name, Limits()).merged(row.target.only(["memory_limit"]))
