@@ -228,7 +228,7 @@ def _may_give(one: Watched, name: str) -> bool:
 
 def _gainer(plan: Plan, name: str, now: float) -> str | None:
     """For whom room is made: a container that is owed capacity, or else one that has just started."""
-    members = plan["members"]
+    members = {key: one for key, one in plan["members"].items() if not one.get("observed")}
     owed = (key for key, one in members.items() if one["owed"].get(name, 0) > one["limits"].get(name, 0))
     new = (key for key, one in members.items() if now - one["started_at"] < CALM_S)
     return next(owed, max(new, key=lambda key: members[key]["started_at"], default=None))
