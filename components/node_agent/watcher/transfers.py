@@ -63,7 +63,7 @@ class Taking:
         name, pool = self.budget.name, self._pool
         if after >= self.budget.allocated[key]:
             return
-        if not (taker in self.budget.members and self.budget.members[taker].get("observed")):
+        if not (taker and taker in self.budget.members and self.budget.members[taker].get("observed")):
             before = self.budget.allocated[key]
             if pool.proposals.is_urgent(key, name):  # a raise that is only proposed is the first to go
                 before = pool.limit(key, name) or after

@@ -43,7 +43,7 @@ def new_mark(reported: Reported | None, name: str, limit: int) -> Mark:
     """The mark of a limit that piriscale has not changed."""
     if reported is None or (baseline := reported.baselines.get(name)) is None:
         return Mark(limit=limit, stand_in=limit)
-    return Mark(limit=limit, revision=0 if baseline.assumed else baseline.revision)
+    return Mark(limit=limit, revision=baseline.revision)
 
 
 def baselines(workload: Workload, record: Record, limits: Mapping[str, int]) -> dict[str, int]:
