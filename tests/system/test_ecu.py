@@ -142,7 +142,7 @@ def test_a_node_without_room_rejects_and_the_monitoring_hears_of_it(bench: Bench
         told = outcome(bench, container.name, "REJECTED", since)
     assert told["reason"] == "INSUFFICIENT_CPU"
     assert "more CPU" in told["message"], bench.client.story(since)
-    assert f"Held by {holder.name} " in told["message"]
+    assert f"is full: {holder.name} holds " in told["message"]
     assert container.quota_and_period[0] == 20_000
 
 

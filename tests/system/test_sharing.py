@@ -104,9 +104,7 @@ def test_nginx_gets_the_cpu_that_xz_took_and_xz_gets_it_back(system, podman):
     until(lambda: cpu(xz) >= 0.85 * (FOR_CONTAINERS - 200), story(system, "job-xz"))
     with Users(port, lambda _: 40) as users:
         until(lambda: cpu(web) > 200 and users.lately() < 0.1, story(system, "soon-first"))
-    assert any(
-        one["cause"].get("for_workload") == "soon-first" for one in heard(system, "scaling/action", "job-xz")
-    )
+    assert "soon-first" in {one.get("for_workload") for one in heard(system, f"node/{NODE}/instant", "job-xz")}
     until(lambda: cpu(xz) >= 0.85 * (FOR_CONTAINERS - 200), story(system, "job-xz"))
 
 
