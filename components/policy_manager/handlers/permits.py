@@ -120,7 +120,7 @@ def _owed(node: Node, plans: Sequence[Plan]) -> dict[str, Limits]:
 
 
 def _is_for_floor(action: ScalingAction) -> bool:
-    return action.cause.type in (CauseType.MODE, CauseType.RETURN, CauseType.STARTUP_BOOST)
+    return action.cause.type in (CauseType.MODE, CauseType.RETURN)
 
 
 def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:

@@ -95,7 +95,8 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
     has_queue = (
         name == CPU_LIMIT and facts.late and not is_followed and (facts.saturated or facts.episode.is_saturated)
     )
-    kind = NeedKind.FLOOR if part.cause is not CauseType.PERF else NeedKind.QUEUE if has_queue else None
+    is_guaranteed = part.cause not in (CauseType.PERF, CauseType.STARTUP_BOOST)
+    kind = NeedKind.FLOOR if is_guaranteed else NeedKind.QUEUE if has_queue else None
     plan.asks[name] = Ask(part.limit, kind)
     if proposal and proposal.purpose in (Purpose.NEED, Purpose.SHORTAGE):
         if KINDS[name].exceeds(part.limit, proposal.after):
@@ -163,7 +164,8 @@ def _cause_of_rest(facts: Facts, name: str) -> Cause:
 
 
 def _proposed_decrease(facts: Facts, name: str, proposal: Proposal) -> Move | None:
-    least, gainer, is_room = floor(facts, name).limit, proposal.for_workload, proposal.purpose is Purpose.ROOM
+    gainer, is_room = proposal.for_workload, proposal.purpose is Purpose.ROOM
+    least = floor(facts, name, with_boost=not is_room).limit
     after = max(proposal.after, (is_room and lending.lowest(facts, name)) or least)
     if name == MEMORY_LIMIT:
         after = max(

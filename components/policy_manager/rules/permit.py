@@ -9,7 +9,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import lending, preallocation
 from components.policy_manager.rules.degradation import maximum_is_open
-from components.policy_manager.rules.ranges import ceiling, floor, why_not_preallocated
+from components.policy_manager.rules.ranges import baseline_in_mode, ceiling, floor, why_not_preallocated
 from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
 from schemas.proposals import FLOOR_RANK, NeedKind
@@ -101,15 +101,18 @@ def _takes_part(workload: Workload, facts: Facts, name: str, may_rise: bool) -> 
         return may_rise
     if name == CPU_LIMIT and facts.has_loan:
         return facts.paused is None
-    has_extra = KINDS[name].exceeds(facts.limits[name], floor(facts, name).limit)
+    has_extra = KINDS[name].exceeds(facts.limits[name], baseline_in_mode(facts, name))
     # A workload that has given its raise keeps its rank, or the permit would change with each move.
     has_given = name == CPU_LIMIT and facts.mark(name).earned > 0 and facts.paused is None
     return bool(has_extra or has_given or rest(workload, facts, name) or lending.lowest(facts, name))
 
 
 def _range(workload: Workload, facts: Facts, name: str, ask: Ask | None) -> dict[str, Any]:
-    """The fields of a `Range`, with the `floor` down to which anybody may take what is unused."""
-    least, policy = floor(facts, name).limit, facts.policy
+    """The fields of a `Range`, with the `floor` down to which anybody may take what is unused.
+
+    A start-up boost is no part of that floor, so it yields like any other raise.
+    """
+    least, policy = baseline_in_mode(facts, name), facts.policy
     found: dict[str, Any] = {"floor": least, "rest": rest(workload, facts, name)}
     if ask:
         found |= {"need": ask.limit, "need_kind": ask.kind}
@@ -151,7 +154,7 @@ def returns_after_s(facts: Facts, name: str) -> float | None:
             episode and facts.mark(name).instant_at is None and facts.is_raised(name)
         )
         return None if stays else policy.restore_after_s
-    if episode and (episode.steps or episode.judged):
+    if facts.boosted or (episode and (episode.steps or episode.judged)):
         return None
     if facts.now - facts.record.start_ended_at < AFTER_START_S:
         return QUICK_RETURN_S

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.watcher.law.budget import STEP, Budget, rounded_down, rounded_up
 from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
-from schemas.proposals import BASELINE_RANK, FLOOR_RANK, NeedKind
+from schemas.proposals import BASELINE_RANK, NeedKind
 from schemas.room import SET_PREFIX
 
 SUFFICES: Final = 0.8
@@ -53,8 +53,11 @@ def lowest_for(member: Member, name: str, rank: int, budget: Budget) -> int | No
     own = range_of(member, name)
     if "lowest" not in own or rank < own.get("lowest_for", 0):
         return None
-    floors = {key: one["least"][name] for key, one in budget.members.items() if name in one["least"]}
-    return own["lowest"] if rank == FLOOR_RANK or budget.having(floors).free(None) >= 0 else None
+    members = budget.members.items()
+    floors = {key: one["limits"][name] for key, one in members if name in one["owed"] and name in one["limits"]}
+    floors |= {key: one["least"][name] for key, one in members if name in one["least"]}
+    is_lender = name in member["least"]
+    return own["lowest"] if not is_lender or budget.having(floors).free(None) >= 0 else None
 
 
 def is_below_floor(member: Member, name: str) -> bool:
