@@ -125,7 +125,9 @@ def test_on_the_model_a_service_that_got_none_is_told_why():
         web = play.service(cpu=200, labels={"preallocate": "true"})
         assert play.cpu("web") == 200
         reason = play.plan("web").not_preallocated
+        play.update_s = 1.0
         web.load = 0.5
         play.wait(8)
         assert f"it had only its baseline of 0.2 CPU instead of 0.8 CPU: {for_people(reason)}" in told(play)
         assert "piriscale.preallocate" not in told(play)
+        assert "nothing of its own is short" not in told(play), "its first event came during the node's proposal"

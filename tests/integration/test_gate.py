@@ -358,7 +358,6 @@ def test_a_raise_that_came_before_a_hang_is_judged_by_the_metric(queues):
     vehicle.wait(4)
     app.load, vehicle.latency["app"] = 4, 10
     vehicle.until(lambda: vehicle.changes("app"), 2)
-    vehicle.wait(0.5)
     vehicle.latency["app"] = 5000
     vehicle.until(lambda: vehicle.cpu("app") == 200, 70)
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}

@@ -77,7 +77,8 @@ def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(
     serve_nav(vehicle, 6500, how)
     vehicle.wait(2)
     assert cause(vehicle) == (Bottleneck.NEIGHBOURS, detail, ("job",))
-    assert verdicts_without(vehicle, "job") == ({RaiseVerdict.CANNOT_TELL} if how is BY_METRIC else set())
+    is_judged = how is BY_METRIC or not labels
+    assert verdicts_without(vehicle, "job") == ({RaiseVerdict.CANNOT_TELL} if is_judged else set())
 
 
 @pytest.mark.parametrize(("labels", "raised"), [(BACKGROUND, False), ({}, True)], ids=["background", "no label"])

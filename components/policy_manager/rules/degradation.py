@@ -74,7 +74,7 @@ def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Dec
     pending, killed_again = facts.record.pending_event_id, _killed_at_requested_limit(facts, event)
     if pending is not None or (raising is not None and not killed_again):
         unanswered = replace(facts, record=replace(facts.record, pending_event_id=None))
-        record = decide(unanswered, event).record if killed_again else episodes.with_event(facts, event)
+        record = decide(unanswered, event).record if killed_again else _noted(facts, event)
         text = f"action {raising or 'for its last event'} has not ended yet"
         return Decision(replace(record, pending_event_id=pending), Reason.COOLDOWN, text)
 
@@ -124,6 +124,13 @@ def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Dec
     for name in raisable:
         record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
+
+
+def _noted(facts: Facts, event: PerfEvent) -> Record:
+    """The record with an event that gets no action. The node's proposal may have come before the first event."""
+    is_first = facts.record.episode is None and event.usage is not None
+    facts = replace(facts, record=episodes.with_event(facts, event))
+    return episodes.with_findings(facts, findings(facts, event)) if is_first else facts.record
 
 
 def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:

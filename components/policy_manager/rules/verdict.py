@@ -208,7 +208,8 @@ def _with_early_raises_on_trial(facts: Facts) -> Record:
     is_late = reading is not None and reading.is_app_metric and not reading.in_time
     if facts.policy.raise_on is not RaiseOn.THROTTLING or reading is None or not is_late:
         return facts.record
-    judged = (replace(step, before=reading, at=facts.now) if step.before.from_kernel else step for step in steps)
+    level = replace(reading, trend=None)  # its course came after the raises, so they cannot have stopped it
+    judged = (replace(step, before=level, at=facts.now) if step.before.from_kernel else step for step in steps)
     return facts.record.with_episode(steps=tuple(judged))
 
 

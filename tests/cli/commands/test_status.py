@@ -98,7 +98,6 @@ def test_who_says_what_holds_for_a_workload_is_shown() -> None:
                 {
                     "workload": "cam",
                     "min": {"cpu": "500m"},
-                    "factor": 3,
                     "restore_after_s": 600,
                     "startup": {"cpu": "2"},
                 }
@@ -112,7 +111,7 @@ def test_who_says_what_holds_for_a_workload_is_shown() -> None:
     for told in (
         " latency_ms 90 (configuration), throughput_min 20 (configuration) ",
         " factor 1.5 (label), cpu_min 500m (configuration), cpu_max 2000m (label), ",
-        " factor 3 (configuration), restore_after_s 600 (configuration)",
+        " restore_after_s 600 (configuration)",
         " startup_cpu 2000m (configuration)",
         "switched off: piriscale.enabled=false (label)",
         "by default: cpu_percent 80, throttled_percent 10, ",

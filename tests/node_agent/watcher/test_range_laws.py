@@ -81,7 +81,8 @@ def test_a_container_that_keeps_its_raise_gives_last():
 
 
 @pytest.mark.parametrize(
-    ("rank", "size", "lowest"), [(49, 200, None), (50, 200, 20), (BASELINE_RANK, 199, None), (FLOOR_RANK, 199, 20)]
+    ("rank", "size", "lowest"),
+    [(49, 200, None), (50, 200, 20), (BASELINE_RANK, 199, None), (FLOOR_RANK, 199, None)],
 )
 def test_a_lender_lends_from_its_rank_on_and_while_the_floors_fit(rank, size, lowest):
     lender = member("lender", 100, own={"lowest": 20, "lowest_for": 50})

@@ -89,8 +89,7 @@ RULES = {
         invariant="33",
         needs_ensemble=True,
         also=(
-            Edit("policy_manager/rules/instant.py", "bounds", "if facts.borrows:", "if False:"),
-            Edit("policy_manager/rules/instant.py", "bounds", "facts.borrows or ", ""),
+            Edit("policy_manager/rules/permit.py", "_takes_part", "return facts.paused is None", "return False"),
             Edit("policy_manager/handlers/permits.py", "_protection", "WAITING_PERCENT", "50.0"),
             Edit("node_agent/watcher/meters/pressure.py", "hindrance", "is_full(usage / 1000 + share)", "True"),
         ),
