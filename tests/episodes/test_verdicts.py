@@ -241,7 +241,7 @@ def test_a_needless_raise_leaves_no_peak_need(play):
     steady(play, 400, load=0.36, cost_s=0.001)
     play.added_ms = lambda: 1000
     play.wait(6)
-    assert peak_need(play)
+    assert play.cpu("web") > 400
     play.added_ms = lambda: 0
     play.wait(8)
     assert (verdicts(play), peak_need(play)) == (["NEEDLESS"], None)

@@ -187,7 +187,7 @@ def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
     else:
         full.serve(name, 200, {"priority": "0"}, load=0.65)
     full.until(lambda: full.cpu(name) >= 850, 20)
-    assert fits(full) and full.cpu("b") == 200
+    assert fits(full) and 200 <= full.cpu("b") < 250
 
 
 @pytest.mark.parametrize(

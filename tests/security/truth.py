@@ -75,10 +75,10 @@ node/a/update                       AC          A
 node/b/update                       AC          B
 node/a/update/reply                 A           AC
 node/b/update/reply                 B           AC
-node/a/status/get                   RM,PM,CLI,ADM  A
-node/b/status/get                   RM,PM,CLI,ADM  B
-node/a/status/reply                 A           RM,PM
-node/b/status/reply                 B           RM,PM
+node/a/status/get                   RM,CLI,ADM     A
+node/b/status/get                   RM,CLI,ADM     B
+node/a/status/reply                 A           RM
+node/b/status/reply                 B           RM
 node/a/actual                       RM,A,ADM    RM,MS,PM,AC,MA
 node/b/actual                       RM,B,ADM    RM,MS,PM,AC
 node/a/info                         RM,A,ADM    RM,MS,AC
@@ -124,7 +124,7 @@ secrets/b/sources                   RM,B,ADM    -
 BESIDES: Final = """
 debug/scaling/action                TAP         TAP,CLI,ADM
 debug/resources/state/a/nav         TAP         TAP,CLI,ADM
-node/ghost/status/get               RM,PM,ADM   TAP,WEB,CLI,ADM
+node/ghost/status/get               RM,ADM      TAP,WEB,CLI,ADM
 car-7/node/a/update                 CAR         CAR
 car-8/node/a/update                 -           -
 node/a                              -           -
