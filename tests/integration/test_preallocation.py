@@ -292,6 +292,21 @@ def test_a_leak_is_reported_before_it_reaches_its_maximum(make, most, step):
     assert "likely a memory leak" in car.plan("leak").attention and car.memory("leak") == most
 
 
+@both_ways
+def test_a_memory_raise_above_the_preallocation_returns_to_it(make, instant):
+    car = make(policy=[{"max_memory_factor": "off", "restore_after_s": 5}])
+    add(car, "web", 200, 128, **ON, **{"class": "service"})
+    car.wait(3)
+    assert car.memory("web") == 512
+    for used in range(300, 620, 10):
+        use(car, "web", min(used, car.memory("web") - 1))
+        car.wait(0.5)
+    assert car.memory("web") > 512
+    use(car, "web", 50)
+    car.wait(40)
+    assert car.memory("web") == (512 if instant else 656), "an action's raise stays for the known peak"
+
+
 def test_a_memory_peak_is_no_leak(car):
     for used in (*range(100, 600, 50), 100, 300, 600, 100):
         use(car, "web", used)

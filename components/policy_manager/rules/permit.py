@@ -150,9 +150,8 @@ def returns_after_s(facts: Facts, name: str) -> float | None:
     if facts.paused is not None or policy.observe:
         return None
     if name == MEMORY_LIMIT:
-        stays = name in facts.preallocates or (
-            episode and facts.mark(name).instant_at is None and facts.is_raised(name)
-        )
+        is_at_rest = name in facts.preallocates and facts.limits[name] <= preallocation.target(facts, name)
+        stays = is_at_rest or (episode and facts.mark(name).instant_at is None and facts.is_raised(name))
         return None if stays else policy.restore_after_s
     if facts.boosted or (episode and (episode.steps or episode.judged)):
         return None

@@ -7,8 +7,7 @@
    each container of the node. Once it has grown into its margin, it needs one more margin.
 3. If free memory does not cover that need, its neighbours give what they hold above what they keep, the largest
    surplus first. They give for the need alone, and only preallocation goes for the multiplication too.
-   They also give when the limits and the
-   floors exceed the node, as after the start of a new container.
+   They also give when the limits and the floors exceed the node, as after the start of a new container.
 4. Needs that arise at the same moment are served by priority.
 5. Nothing else returns early. A limit is divided by `factor` when the result has sufficed for `restore_after_s`.
 
