@@ -70,6 +70,19 @@ def test_a_refused_action_on_a_managed_workload_leaves_it_synchronized_at_once(
     assert (sent.desired, sent.generation) == (Limits(cpu_limit=2500), state.generation)
 
 
+@pytest.mark.parametrize(("cpu", "is_sent"), [(2500, False), (700, True)])
+def test_a_snapshot_that_overtakes_the_refusal_decides_whether_a_rollback_is_sent(bench, cpu, is_sent):
+    bench.scaled("a-1", cpu_limit=2500)
+    bench.recorded("a-2", cpu_limit=3000)
+    bench.seq = refused_at = bench.seq + 1
+    bench.snapshot(container("cam", cpu, 1024), NAV)
+
+    reply = refuse(bench, "a-2", actual=Limits(cpu_limit=2500, memory_limit=1024), seq=refused_at)
+
+    assert (reply.sync_state is not SyncState.SYNCHRONIZED) is is_sent
+    assert any(isinstance(said, Reconcile) for said in [*bench.all(Reconcile), *bench.advance(1)]) is is_sent
+
+
 def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", cpu_limit=3000)

@@ -138,8 +138,9 @@ def test_an_update_sent_to_the_agent_by_hand_is_done_and_for_a_managed_container
     reply = bench.client.await_message(f"node/{NODE}/update/reply", lambda b: b["in_reply_to"] == "hand-1")
     assert reply["success"], reply
     assert reply["status"]["actual_cpu_limit"] == 350
-    bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "DRIFT_DETECTED", since=since)
-    bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED", since=since)
+    drift = bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "DRIFT_DETECTED", since=since)
+    # The first action's own state can arrive after its final status, so only a later one counts.
+    bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED" and b["ts"] > drift["ts"])
     assert container.quota_and_period[0] == 30_000
 
 

@@ -142,7 +142,7 @@ def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, sta
     record = release_limits(work, record, row.added)
     if record.desired is None:
         free_reservation(work, row)
-    elif row.settled and record.stamp == stamp and not record.mismatched:
+    elif row.settled and record.stamp >= stamp and record.actual_known and not record.mismatched:
         confirm_desired(work, record, stamp)
 
 
