@@ -31,7 +31,6 @@ from components.resource_manager.records import (
     ReconcileRecord,
     Retry,
     Stage,
-    Stamp,
     WorkloadRecord,
     failed,
     replace,
@@ -129,20 +128,23 @@ def _judge_action(work: UnitOfWork, report: ActualReport, row: ActionRow) -> End
         return failure
     record = roll_back(work, record, row, failure.reason, failure.message)
     if row.untouched:
-        _skip_rollback(work, record, work.ledger.row(row.action_id) or row, (report.boot_id, report.seq))
+        _skip_rollback(work, record, work.ledger.row(row.action_id) or row, report)
     return failed(failure.reason, failure.message)
 
 
-def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, stamp: Stamp) -> None:
+def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, report: ActualReport) -> None:
     """Skip the rollback of an update refused before any write. The agent's fence or boot_id stops late copies.
 
     Limits that nobody had asked for before are left to whoever set them. Other desired limits are sent as usual if
     they are not confirmed yet or not in force.
     """
-    record = release_limits(work, record, row.added)
+    record, stamp = release_limits(work, record, row.added), (report.boot_id, report.seq)
+    # A later snapshot can overtake the report. Then both must show the desired limits.
+    shows_desired = report.actual is not None and not mismatches(record.desired_limits, report.actual)
+    is_seen = record.stamp == stamp or (record.stamp > stamp and record.actual_known and shows_desired)
     if record.desired is None:
         free_reservation(work, row)
-    elif row.settled and record.stamp >= stamp and record.actual_known and not record.mismatched:
+    elif row.settled and is_seen and not record.mismatched:
         confirm_desired(work, record, stamp)
 
 
