@@ -1,5 +1,6 @@
 """The generated page of messages is complete and current."""
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -8,8 +9,8 @@ import yaml
 
 import schemas
 from schemas.documents import document
-from schemas.topics import TOPICS
-from tests.schemas.page import as_markdown
+from schemas.topics import TOPICS, Role
+from tests.schemas.page import ELSEWHERE, as_markdown
 
 HERE = Path(str(schemas.__file__)).parent
 PAGE = Path(__file__).parents[2] / "components" / "docs" / "messages.md"
@@ -25,13 +26,34 @@ def test_the_page_of_messages_tells_every_topic() -> None:
     assert [topic.template for topic in TOPICS if f"`{topic.template}` · QoS {topic.qos}" not in text] == []
 
 
-def test_the_page_of_messages_has_every_meaning_and_a_recurring_one_once():
+def test_the_page_of_messages_explains_every_topic_that_a_program_uses():
+    """Only an agent's own interface is left to the AsyncAPI document, though other clients may use it."""
+    outsiders = {Role.APPLICATION, Role.ANYONE}
+    open_ones = {one.message.__name__ for one in TOPICS if outsiders & {*one.writers, *one.readers}}
+    left_out = (open_ones | {"SignedAction", "ScalingControl", "VehicleMode"}) - explained()
+    assert left_out == {"UpdateRequest", "UpdateReply", "StatusRequest", "StatusReply", "PermitStatus"}
+
+
+def explained():
+    return set(re.findall(r"^### (\w+)$", as_markdown(), re.MULTILINE))
+
+
+def test_the_page_of_messages_has_every_meaning_of_those_and_a_recurring_one_once():
     text = as_markdown()
     in_topics = {name for topic in TOPICS for name in topic.fields}
-    fields = [one for shape in SHAPES.values() for one in shape.get("properties", {}).items()]
+    fields = [one for shape in explained() for one in SHAPES[shape]["properties"].items()]
     meanings = [field["description"] for name, field in fields if name not in in_topics]
     assert {one for one in meanings if one not in text} == set()
     assert text.count(SHAPES["ScalingStatus"]["properties"]["workload_id"]["description"]) == 1
+
+
+def test_the_manual_explains_every_type_that_those_use():
+    used = set(re.findall(r"#/components/schemas/(\w+)", str([SHAPES[shape] for shape in explained()])))
+    assert {name for name in used - explained() if "enum" not in SHAPES[name]} == {"OwnPolicy"}
+    for name in used:
+        text = (PAGE.parent / ELSEWHERE.get(name, PAGE.name).partition("#")[0]).read_text("utf-8")
+        words = SHAPES[name].get("enum", ())
+        assert [word for word in words if f"`{word}`" not in text and f"### {word}\n" not in text] == []
 
 
 def test_every_field_has_a_meaning() -> None:
