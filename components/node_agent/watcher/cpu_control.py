@@ -75,8 +75,8 @@ class CpuControl:
         """The containers that give to a service which waits, the lowest rank first."""
         self._waited: dict[tuple[Rank, Processors], tuple[float, str]] = {}
         """For each rank that has waited for full processors, when it last waited at all, and which service did."""
-        self._full_at: dict[Processors, float] = {}
-        """When some processors were too full. It is forgotten after `RETURN_AFTER_S`."""
+        self._full_at: dict[tuple[Rank, Processors], float] = {}
+        """When some processors were too full for a rank. It is forgotten after `RETURN_AFTER_S`."""
         self._relieved_at = self.looked_at = -math.inf
         """The containers that sleep have not run until `looked_at`."""
         self._short_at: dict[Rank, float] = {}
@@ -140,7 +140,7 @@ class CpuControl:
         if self._donors:
             self._load.add({key: us for key, one in self._watched.items() if (us := one.cpu.used_us)}, now)
         self._waited = {who: one for who, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
-        self._full_at = {part: at for part, at in self._full_at.items() if now - at < RETURN_AFTER_S}
+        self._full_at = {where: at for where, at in self._full_at.items() if now - at < RETURN_AFTER_S}
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if CPU in one.member["counts_up_to"]]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
@@ -243,15 +243,21 @@ class CpuControl:
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
         """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
-        if now - self._relieved_at < PEAK_S:
+        meter, awake_s = one.cpu, one.cpu.pressure.awake_s(now)
+        if now - self._relieved_at < PEAK_S or cpu_rule.weight_protects(meter.threads(now), awake_s):
             return
-        cpus, waiting = self._runs_on[one.key], self._waiting_for_lower_ranks(one, now)
-        if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
+        waiting = self._waiting_for_lower_ranks(one, now)
+        if waiting < cpu_rule.WAITING_SHARE and not meter.catches_up(now):
             return
-        hindrance = min(waiting, one.cpu.pressure.hindrance(one.cpu.recent_usage(now, PEAK_S), now))
-        waits_long = hindrance >= self._pool.plan.get("long_waiting_share", 1)
-        taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
-        used = self._usages(now, PEAK_S, lambda other: other is one)
+        service, used = _party(one.member), self._usages(now, PEAK_S, lambda other: other is one)
+        hindrance = min(waiting, meter.pressure.hindrance(meter.recent_usage(now, PEAK_S), now))
+        yield from self._lower_for(one, cpu_rule.above_background(service), used, now)
+        if hindrance >= self._pool.plan.get("long_waiting_share", 1):
+            yield from self._lower_for(one, service, self._without_background(used), now)
+
+    def _lower_for(self, one: Watched, taker: Party, used: Mapping[str, float], now: float) -> Iterator[Report]:
+        """If these usages fill its processors, lower those among them that rank below `taker`."""
+        cpus = self._runs_on[one.key]
         full = {part: load for part, load in self._loads(used, one).items() if is_full(load[1] / load[0])}
         if full or (taker.rank, cpus) in self._waited:
             self._waited[taker.rank, cpus] = (now, one.key)
@@ -260,7 +266,7 @@ class CpuControl:
 
         def decide(limits: Amounts, floors: Amounts) -> Amounts:
             """The smallest full set comes first. What its members give also relieves those around it."""
-            beside = [it for it in self._lower_ranks(one) if it.key in limits]
+            beside = [it for it in self._lower_ranks(one) if it.key in limits and it.key in used]
             for part, load in full.items():
                 inside = (it for it in beside if self._runs_on[it.key] <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
@@ -268,12 +274,15 @@ class CpuControl:
                     return lowered
             return {}
 
-        self._full_at |= dict.fromkeys(full, now)
+        self._full_at |= {(taker.rank, part): now for part in full}
         changes = transfers.lower_cpu(self._pool, one.key, decide, now)
         self.moved_at |= dict.fromkeys(self._pool.proposals.limits(CPU, Purpose.ROOM), now)
         for change in changes:
             self._relieved_at = now
             yield self.report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
+
+    def _without_background(self, used: Mapping[str, float]) -> dict[str, float]:
+        return {key: it for key, it in used.items() if "most_borrowed" not in self._watched[key].member}
 
     def _waiting_for_lower_ranks(self, one: Watched, now: float) -> float:
         """The share of its waiting that they can have caused, with what they use above their baselines."""
@@ -295,13 +304,14 @@ class CpuControl:
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
         if any(
-            now - full_at < RETURN_AFTER_S and self._runs_on[one.key] <= part
-            for part, full_at in self._full_at.items()
+            now - full_at < RETURN_AFTER_S and rank > own and cpus <= part
+            for (rank, part), full_at in self._full_at.items()
         ):
             return 0, waiting
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
+        used = used if "most_borrowed" in one.member else self._without_background(used)
         return min(cpu_rule.room(*load, now - at) for load in self._loads(used, one, waiting).values()), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
@@ -323,8 +333,8 @@ class CpuControl:
         """
         own, loads = Processors().union(*(self._runs_on[one.key] for one in together)), {}
         for part in sorted({own | its for its in self._runs_on.values() if own & its}, key=len):
-            confined = [key for key in used if self._runs_on[key] <= part]
-            size, load = THREAD * len(part), sum(used[key] for key in confined)
+            confined = [key for key in self._watched if self._runs_on[key] <= part]
+            size, load = THREAD * len(part), sum(used.get(key, 0) for key in confined)
             busy = load + self._load.outside(part, confined)
             loads[part] = (self._capacity, load) if load / self._capacity > busy / size else (size, busy)
         return loads

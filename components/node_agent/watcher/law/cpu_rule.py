@@ -13,9 +13,10 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
    that it needs. If its recent queues were mere bursts, this one must first last for half a second. The winner
    gives back only when another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
-5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
-   processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
-   raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
+5. A service that only waits gets no higher limit. If it runs several threads, or has not got to sleep for half a
+   second, background jobs give until a fifth of the processors is idle. They also give for its raise, since they
+   have borrowed the CPU that counts as free. The other lower ranks follow if it waits long, never gets to sleep,
+   and the processors are full even without the background jobs. What they all gave comes back gradually.
 6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
@@ -162,9 +163,17 @@ def shortage_of_need(limit: int, need: int, *, has_queue: bool) -> Shortage:
     return Shortage(limit, limit, 0, has_queue, need, limit, has_queue, lasted_s, lasts=has_queue)
 
 
-def claimant(service: Party, *, waits_long: bool) -> Party:
-    """A service with the rank that its waiting gives it. At priority -1, it outranks only background jobs."""
-    return service if waits_long else service._replace(priority=-1)
+def weight_protects(threads: int, awake_s: float) -> bool:
+    """Whether nobody needs to give for a service that waits, and has not got to sleep for `awake_s`.
+
+    A single thread takes its processor from a lower weight. Several may queue behind each other instead.
+    """
+    return threads == 1 and awake_s < LASTS_S
+
+
+def above_background(service: Party) -> Party:
+    """A service with a rank at which only the background jobs give to it."""
+    return service._replace(priority=-1)
 
 
 def room(size: float, used: float, calm_s: float = 0.0) -> float:
@@ -175,8 +184,8 @@ def room(size: float, used: float, calm_s: float = 0.0) -> float:
 def relief(waiting: Party, excess: float, neighbours: Mapping[str, Party], used: Mapping[str, float]) -> Amounts:
     """Rule 5: the lower limits with which the neighbours use `excess` less. Equals give the same share."""
 
-    def turn(key: str) -> tuple[bool, bool, int]:
-        return not neighbours[key].borrows, neighbours[key].role != "job", neighbours[key].priority
+    def turn(key: str) -> tuple[bool, int]:
+        return neighbours[key].role != "job", neighbours[key].priority
 
     extra = {key: min(used[key], one.limit) - one.floor for key, one in neighbours.items() if _gives(one, waiting)}
     lowered = {}

@@ -237,6 +237,10 @@ class CpuMeter:
         """Whether it was raised a moment ago, so that its usage does not show yet what its queue needs."""
         return now - self._granted_at < WINDOW_S
 
+    def threads(self, now: float) -> int:
+        """How many of its threads run or wait at the same time, now or when its limit last held it back."""
+        return max(self._reach, _reach(self.pressure.unhindered(self.recent_usage(now, PEAK_S), now))) // THREAD
+
     def ends_window(self, now: float, floor: float) -> bool:
         """Whether `WINDOW_S` have passed since it last said so. It then notes the usage of that time."""
         (at, used_before_us), used_us = self._window_start, self._readings[-1].counters.used_us

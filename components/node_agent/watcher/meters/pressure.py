@@ -28,6 +28,7 @@ class Pressure:
 
     def __init__(self) -> None:
         self._readings: deque[tuple[float, int, CpuCounters]] = deque()
+        self._slept_at = -math.inf
 
     @property
     def read_at(self) -> float:
@@ -36,9 +37,18 @@ class Pressure:
 
     def add(self, waited_us: int | None, counters: CpuCounters, now: float) -> None:
         """Add a reading of its counters. A kernel that does not count waiting gives None."""
+        is_first = now - self.read_at > VALID_S
         self._readings.append((now, waited_us or 0, counters))
         while len(self._readings) > 2 and now - self._readings[1][0] >= MEAN_S:
             self._readings.popleft()
+        began_at, _, before = self._readings[0]
+        running = (counters.used_us - before.used_us) / 1e6 / max(MEAN_S, now - began_at)
+        if is_first or not is_full(running + self.share(now)):
+            self._slept_at = now
+
+    def awake_s(self, now: float) -> float:
+        """For how long it has only run or waited for a processor. Being throttled ends that time, like sleep."""
+        return self.read_at - self._slept_at if now - self.read_at <= VALID_S else 0.0
 
     def share(self, now: float) -> float:
         """From 0 to 1. Without recent readings it is 0."""
