@@ -15,8 +15,11 @@ from tests.vm.machine import build_image
 from tests.vm.wide.figures import Run
 from tests.vm.wide.scenes import CPUS, Play
 
-KERNEL_ARGUMENTS = "skew_tick=1 nowatchdog"
-"""The processors take turns in one thread of the emulator. With skewed ticks, they do not all want it at once."""
+KERNEL_ARGUMENTS = "skew_tick=1 nowatchdog no_timer_check"
+"""The processors take turns in one thread of the emulator. With skewed ticks, they do not all want it at once.
+
+On some hosts, the kernel panics at boot if it checks its timer.
+"""
 
 
 def build_programs():
