@@ -30,6 +30,7 @@ PEAK_S: Final = 0.2
 """A sample's `cpu_peak` is the highest mean over this time."""
 USUAL_WINDOWS: Final = 10
 """The usual usage is the median of this many windows. A neighbour that keeps asking would find every short dip."""
+NEAR_WINDOWS: Final = 3
 QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
 LASTS_S: Final = 0.5
@@ -59,7 +60,8 @@ class Shortage(NamedTuple):
     throttled_s: float = 0.0
     """For how long it has been held back, if it `is_throttled`."""
     lasts: bool = False
-    """Whether its queue counts as a peak. It does at once, or after `LASTS_S` if its recent queues were bursts."""
+    """Whether its queue counts as a peak. It does at once, but only after `LASTS_S` if its recent queues were
+    bursts, or if it was already near its limit."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -182,7 +184,7 @@ class CpuMeter:
             demand=self.pressure.unhindered(self._mean(min(WINDOW_S, queued_s)), now),
             is_throttled=is_throttled,
             throttled_s=held_s if is_throttled else 0.0,
-            lasts=held_s >= LASTS_S or not self._bursts.recur(now),
+            lasts=held_s >= LASTS_S or not (self._bursts.recur(now) or self._was_near(limit)),
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
@@ -277,6 +279,10 @@ class CpuMeter:
         of_minute, recur = self._bursts.busiest(now), self._bursts.recur(now)
         lately = of_minute if recur else self._bursts.busiest_lately(now)
         return Usage(mean, busiest, of_minute, recur, self._was_throttled, lately)
+
+    def _was_near(self, limit: int) -> bool:
+        """Whether it has nearly used this limit for a second. Any short wait then throttles it for a moment."""
+        return sum(one >= QUOTA_SHARE * limit for one in list(self._windows)[-NEAR_WINDOWS - 1 :]) >= NEAR_WINDOWS
 
     def _is_throttled(self, throttled_us: int, limit: int) -> bool:
         """The throttled time is a sum over the processors.
