@@ -10,7 +10,8 @@ from schemas.room import HOLDERS_NAMED, Bound
 def why_no_room(node: Node, facts: Facts, name: str, wanted: int) -> str:
     """The first words are those of ResourceManager's refusals."""
     kind, refusal = ROOMS[name], facts.refusal(name)
-    has = max(facts.limits[name], min(wanted - 1, refusal.attainable) if refusal else 0)
+    # A refusal that leaves enough is from before a neighbour took some of the limit.
+    has = max(facts.limits[name], refusal.attainable if refusal and refusal.attainable < wanted else 0)
     text = f"needs {kind.show(wanted - has)} {kind.lack}"
     if refusal is None:
         return f"{text}, node {node.name} is full"

@@ -317,6 +317,67 @@ def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_
     assert low.limits[CPU] >= 700
 
 
+def small_node():
+    node = Node(cpu=1800, processors=2)
+    node.terms = {"long_waiting_share": 0.25, "usable_cpu": 1800}
+    return node
+
+
+@pytest.mark.parametrize(("threads", "gives"), [(1, False), (2, True)])
+def test_a_job_gives_for_a_raise_only_if_its_weight_does_not_protect_the_service(threads, gives):
+    node = small_node()
+    job = lend(node, loan=1600, threads=2, least={CPU: 200}, counts_up_to={CPU: 200}, most_borrowed=1600)
+    nav = serve(node, "nav", 200, threads=threads, frames_hz=30, load=50)
+    node.run(3)
+    nav.load = 600
+    node.run(1)
+    assert nav.limits[CPU] > 600 and nav.late_s <= 0.25
+    assert bool(changes(node, "job")) == gives and (job.limits[CPU] < 1600) == gives
+
+
+@pytest.mark.parametrize(("seconds", "gives"), [(0.3, False), (1.2, True)], ids=["a moment", "lasting"])
+def test_a_job_gives_to_a_single_thread_that_no_longer_gets_to_sleep(seconds, gives):
+    node = small_node()
+    job = lend(node, loan=1600, threads=2, least={CPU: 200}, counts_up_to={CPU: 200}, most_borrowed=1600)
+    nav = serve(node, "nav", 1000, load=700)
+    node.run(3)
+    nav.processor = 0.6
+    node.run(seconds)
+    assert (job.limits[CPU] < 1600) == gives
+
+
+@pytest.mark.parametrize(("low_load", "gives"), [(500, False), (750, True)], ids=["with the job", "without it"])
+def test_a_service_gives_only_if_the_processors_are_full_without_the_background_jobs(low_load, gives):
+    node = small_node()
+    node.cpu.host_load = 0.25
+    lend(node, loan=200, threads=2, least={CPU: 200}, counts_up_to={CPU: 200}, most_borrowed=200)
+    low = serve(node, "low", 100, priority=10, load=low_load)
+    high = serve(node, "high", 900, priority=100, threads=2, load=700)
+    node.members["high"]["most"] = {MEMORY: 256}
+    node.members["job"]["counts_up_to"] = {CPU: 10}
+    node.install()
+    node.run(4)
+    assert low.limits[CPU] > low_load
+    high.processor = 0.3
+    node.run(1)
+    assert (low.limits[CPU] < low_load) == gives
+
+
+@pytest.mark.parametrize(
+    ("usual", "queue_s", "gives"),
+    [(800, 0.3, False), (800, 1.5, True), (100, 0.3, True)],
+    ids=["a moment near its limit", "a higher load", "a peak that begins"],
+)
+def test_a_service_near_its_limit_gets_cpu_that_is_in_use_only_if_its_queue_lasts(usual, queue_s, gives):
+    node = Node(cpu=1800, processors=8)
+    low = serve(node, "low", 100, priority=10, threads=2, load=820)
+    high = serve(node, "high", 900, priority=100, threads=2, load=usual)
+    node.run(4)
+    high.load = 1300
+    node.run(queue_s)
+    assert (low.limits[CPU] < 820) == gives
+
+
 @pytest.mark.parametrize("by_watcher", [True, False])
 def test_a_job_gives_what_a_raise_grants_before_the_service_has_to_wait_for_it(node, by_watcher):
     job = lend(node, idle=True)
