@@ -4948,7 +4948,7 @@ components:
         overcommit:
           exclusiveMinimum: 0
           type: number
-          description: 'with peaks_do_not_fit: the CPU overcommit at which they would fit'
+          description: 'only in a stored history, with peaks_do_not_fit: the CPU overcommit that was needed'
       required:
       - bottleneck
       type: object

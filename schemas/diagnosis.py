@@ -55,7 +55,7 @@ class Detail(StrEnum):
     IN_HEADROOM = "in_headroom"
     """With NODE_FULL: it could run in the headroom of services, as a background job."""
     PEAKS_DO_NOT_FIT = "peaks_do_not_fit"
-    """With NODE_FULL: the peak needs of the services do not fit together."""
+    """With NODE_FULL, and only in a stored history: the peak needs of the services did not fit together."""
     SHARED_CPUS = "shared_cpus"
     """With HARDWARE: the named workloads are pinned to the same CPUs."""
     IO_LIMIT = "io_limit"
@@ -78,7 +78,7 @@ class Diagnosis(Frozen):
     unseen: Text | None = Field(None, description="with NONE: what its kernel does not count, in words")
     detail: Name | None = Field(None, description=f"a special case of the bottleneck: {', '.join(Detail)}")
     overcommit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = Field(
-        None, description="with peaks_do_not_fit: the CPU overcommit at which they would fit"
+        None, description="only in a stored history, with peaks_do_not_fit: the CPU overcommit that was needed"
     )
 
 
