@@ -4599,6 +4599,16 @@ components:
           minimum: 0
           type: integer
           description: 'an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor'
+        at_least:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a raise goes at least this far
+        short_percent:
+          exclusiveMinimum: 0
+          maximum: 100
+          type: number
+          description: no limit steps back to one of which more than this would be used
         need:
           maximum: 9007199254740992
           minimum: 0
@@ -5464,6 +5474,16 @@ components:
           minimum: 0
           type: integer
           description: 'an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor'
+        at_least:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a raise goes at least this far
+        short_percent:
+          exclusiveMinimum: 0
+          maximum: 100
+          type: number
+          description: no limit steps back to one of which more than this would be used
         need:
           maximum: 9007199254740992
           minimum: 0
@@ -5499,6 +5519,7 @@ components:
       enum:
       - FLOOR
       - QUEUE
+      - BOOST
       type: string
     NodeCapacity:
       description: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'

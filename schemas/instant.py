@@ -26,6 +26,10 @@ class Range(Frozen):
     rest: Count | None = Field(
         None, description="an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor"
     )
+    at_least: Count | None = Field(None, description="a raise goes at least this far")
+    short_percent: float | None = Field(
+        None, gt=0, le=100, description="no limit steps back to one of which more than this would be used"
+    )
     need: Count | None = Field(None, description="the agent makes room for this limit, and proposes what fits")
     need_kind: NeedKind | None = Field(None, description="why it needs that; absent: its limit is nearly used")
     lowest: Count | None = Field(None, description="it gives even what is below its floor, down to this")

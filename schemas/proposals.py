@@ -16,6 +16,8 @@ class NeedKind(StrEnum):
     """It is below its floor."""
     QUEUE = "QUEUE"
     """Its CPU limit holds it back all the time."""
+    BOOST = "BOOST"
+    """The same during its start-up boost, so its owner has said how much it needs."""
 
 
 class Purpose(StrEnum):

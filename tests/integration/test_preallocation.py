@@ -17,7 +17,7 @@ from schemas.node import Parent
 from schemas.performance import PerfEffect
 from schemas.resources import ResourceState, ValidateReply, ValidateRequest
 from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
-from tests.integration.marks import both_ways
+from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
@@ -433,6 +433,21 @@ def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
     car.enter("plain")
     car.wait(3)
     assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()
+
+
+@only_without_instant("The watcher takes preallocation at the moment of need, so no room is made ahead of it.")
+def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
+    add(full, "grows", 100, 400, **{"class": "service"})
+    full.wait(7)
+    began = full.seconds
+    for used in (160, 290):
+        use(full, "grows", used)
+        full.wait(1)
+    assert not full.actions("grows", began) and full.retained[f"resources/capacity/{NODE}"].available.memory >= 400
+    assert {one.cause.for_workload for one in full.actions("b", began)} == {"grows"}
+    use(full, "grows", 380)
+    full.until(lambda: full.memory("grows") == 800, 2)
+    assert not full.actions("grows", began)[0].keeps_room, "the raise did not have to wait"
 
 
 def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(car):

@@ -362,15 +362,7 @@ def _permit(member: Member, bounds: InstantBounds, written: AbstractSet[str]) ->
 
 def _range(bounds: InstantBounds, name: str, *, is_written: bool) -> Range:
     own = bounds.cpu if name == CPU else bounds.memory
-    fields = {
-        "rest",
-        "peak",
-        "need",
-        "need_kind",
-        "lowest",
-        "lowest_for",
-        *(["restore_after_s"] if name == CPU else ()),
-    }
+    fields = set(Range.__optional_keys__) - ({"restore_after_s"} if name == MEMORY else set())
     found = cast("Range", own.model_dump(mode="json", include=fields, exclude_none=True) if own else {})
     if not is_written:
         found["proposes"] = True

@@ -7,7 +7,7 @@ from typing import Final
 
 from components.node_agent.watcher import transfers
 from components.node_agent.watcher.kernel.idle_time import ProcessorLoad, Ticks
-from components.node_agent.watcher.law import cpu_rule
+from components.node_agent.watcher.law import cpu_rule, loans
 from components.node_agent.watcher.law.budget import Budget, rounded_down
 from components.node_agent.watcher.law.cpu_rule import Party, Rank
 from components.node_agent.watcher.law.refusals import refusal_for_waiting
@@ -83,8 +83,8 @@ class CpuControl:
         """When a service of each rank was last held back by its limit."""
         self._raised_at: dict[Rank, float] = {}
         """When one last got more, or was proposed more."""
-        self.moved_at: dict[str, float] = {}
-        """When the limit of each background job was last lowered for a service, or given back."""
+        self._moved_at: dict[str, float] = {}
+        """When the limit of each background job was last written, to lower it for a service or to give back."""
 
     @property
     def raised_at(self) -> float:
@@ -95,7 +95,7 @@ class CpuControl:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
         self._watched, members = watched, plan["members"]
         self._runs_on = {key: frozenset(it.get("processors") or self._load.online) for key, it in members.items()}
-        self.moved_at = {key: at for key, at in self.moved_at.items() if key in members}
+        self._moved_at = {key: at for key, at in self._moved_at.items() if key in members}
         self._capacity = (plan.get("usable_cpu") or math.inf) / FULL_SHARE
         highest = max((_party(one).rank for one in members.values() if one.get("protected")), default=None)
         ranks = ((_party(one).rank, key) for key, one in members.items() if CPU in one["least"])
@@ -110,21 +110,29 @@ class CpuControl:
             one.ended(CPU, now)
             return
         if short:
-            wanted = cpu_rule.next_limit(short, one.member["factor"])
+            at_least = range_of(one.member, CPU).get("at_least", 0)
+            wanted = max(at_least, cpu_rule.next_limit(short, one.member["factor"]))
             yield from self._raise(one, short, wanted, Purpose.SHORTAGE, now)
         if waits or (one.cpu.catches_up(now) and self._has_donor(one)):
             yield from self._relieve(one, now)
 
-    def serve(self, one: Watched, need: int, now: float, *, has_queue: bool) -> Iterator[Report]:
-        """Make room for the need of an event, and propose as much of it as fits."""
+    def serve(self, one: Watched, need: int, kind: str | None, now: float) -> Iterator[Report]:
+        """Make room for the need of an event or a boost, and propose as much of it as fits."""
         if (limit := self._pool.limit(one.key, CPU)) and limit < need:
-            short = cpu_rule.shortage_of_need(limit, need, has_queue=has_queue)
+            short = cpu_rule.shortage_of_need(limit, need, kind)
             yield from self._raise(one, short, need, Purpose.NEED, now)
 
     def keeps(self, now: float, key: str) -> int | None:
         """A container's usage with a margin; None: it is short of CPU, or that is not known."""
         used = self._usage(key, now)
         return used and max(1, math.ceil(max(used.mean * (1 + WORTH), used.busiest)))
+
+    def allowed_loan(self, key: str, limit: int, proposed: int, now: float) -> int:
+        """As much of a job's new loan as waiting services leave it. What the watcher took, `review` returns."""
+        if now - self._moved_at.get(key, -math.inf) < loans.BUSY_PERIOD_S:
+            return limit
+        more = max(0, self._room(self._watched[key], now)[0])
+        return proposed if proposed <= limit + more else max(limit, rounded_down(CPU, limit + math.floor(more)))
 
     def _usage(self, key: str, now: float) -> Usage | None:
         if (one := self._watched.get(key)) is None:
@@ -276,7 +284,6 @@ class CpuControl:
 
         self._full_at |= {(taker.rank, part): now for part in full}
         changes = transfers.lower_cpu(self._pool, one.key, decide, now)
-        self.moved_at |= dict.fromkeys(self._pool.proposals.limits(CPU, Purpose.ROOM), now)
         for change in changes:
             self._relieved_at = now
             yield self.report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
@@ -344,5 +351,5 @@ class CpuControl:
         if changed := self._watched.get(change.container_id):
             changed.cpu.changed_limit(change.after, now)
             if "most_borrowed" in changed.member:
-                self.moved_at[changed.key] = now
+                self._moved_at[changed.key] = now
         return self._pool.report(change)

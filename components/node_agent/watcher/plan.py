@@ -29,6 +29,8 @@ class Range(TypedDict, total=False):
 
     restore_after_s: float
     rest: int
+    at_least: int
+    short_percent: float
     peak: int
     need: int
     need_kind: str

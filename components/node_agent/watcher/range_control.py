@@ -13,7 +13,7 @@ from typing import Final
 from components.node_agent.watcher import transfers
 from components.node_agent.watcher.cpu_control import CpuControl
 from components.node_agent.watcher.law import loans, rest
-from components.node_agent.watcher.law.budget import Budget
+from components.node_agent.watcher.law.budget import Budget, is_worth
 from components.node_agent.watcher.law.loans import Job, Part
 from components.node_agent.watcher.law.memory_rule import STEADY_S
 from components.node_agent.watcher.law.rest import CALM_S
@@ -24,7 +24,7 @@ from components.node_agent.watcher.plan import CPU, MEMORY, Plan, range_of
 from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.transfers import Keeps, Taking
 from components.node_agent.watcher.watched import Watched
-from schemas.proposals import NeedKind, Purpose
+from schemas.proposals import Purpose
 
 READING_EACH_S: Final = 0.005
 """Checking whether all limits fit reads each of them. So it waits this long for each, or for a new plan."""
@@ -95,7 +95,7 @@ class RangeControl:
         if not one.member.get("observed"):
             self._asked_at[name] = now
         if name == CPU and not is_below_floor(one.member, name):
-            yield from self._cpu.serve(one, own["need"], now, has_queue=own.get("need_kind") == NeedKind.QUEUE)
+            yield from self._cpu.serve(one, own["need"], own.get("need_kind"), now)
             return
         changes = transfers.serve(self._pool, one.key, name, own["need"], self._keeps_at(name, now), now)
         yield from self._reports(changes, one.key, now)
@@ -187,11 +187,12 @@ class RangeControl:
         usage.add(counters, now)
         jobs = {one.key: job for one in borrowers if (job := self._job(one))}
         period_s = loans.PERIOD_S if now - self._cpu.raised_at >= CALM_S else loans.BUSY_PERIOD_S
-        for key, after in loans.loans(jobs, self._parts(jobs)).items():
-            is_due = jobs[key].limit <= jobs[key].floor or now - self._borrowed_at[key] >= period_s
-            if is_due and now - self._cpu.moved_at.get(key, -math.inf) >= loans.BUSY_PERIOD_S:
+        for key, wanted in loans.loans(jobs, self._parts(jobs)).items():
+            limit, after = jobs[key].limit, self._cpu.allowed_loan(key, jobs[key].limit, wanted, now)
+            is_due = limit <= jobs[key].floor or now - self._borrowed_at[key] >= period_s
+            if is_due and (after == wanted or is_worth(CPU, limit, after)):
                 self._borrowed_at[key] = now
-                pool.propose(Change(key, CPU, jobs[key].limit, after), Purpose.LOAN, now)
+                pool.propose(Change(key, CPU, limit, after), Purpose.LOAN, now)
 
     def _job(self, one: Watched) -> Job | None:
         member, limit, used = one.member, self._pool.limit(one.key, CPU), self._usage.newest.get(one.key)

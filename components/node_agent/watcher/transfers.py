@@ -68,12 +68,23 @@ class Taking:
             if pool.proposals.is_urgent(key, name):  # a raise that is only proposed is the first to go
                 before = pool.limit(key, name) or after
                 pool.proposals.end(key, name)
+            before = self._without_raise(key, before, after, taker)
             if after < before:
                 done = pool.move(self._state, Change(key, name, before, after), Purpose.ROOM, self._now, taker)
                 if not (done or pool.proposals.is_urgent(key, name)):
                     return
                 self.changes += done
         self.budget = self.budget.having({key: after})
+
+    def _without_raise(self, key: str, before: int, after: int, taker: str | None) -> int:
+        """Going below a floor takes an action, for which the raise above it must not wait. Returns the limit."""
+        name, pool = self.budget.name, self._pool
+        floor = pool.floor(self._state, key, name, self._now) or 0
+        if not after < floor < before or range_of(self.budget.members[key], name).get("proposes"):
+            return before
+        done = pool.move(self._state, Change(key, name, before, floor), Purpose.ROOM, self._now, taker)
+        self.changes += done
+        return floor if done else before
 
 
 def give_memory(
@@ -114,6 +125,7 @@ def give_memory(
         # An action takes a while, so those who need one give for the whole raise, and not only for its first part.
         if len(at_once) < len(offers) and (lacks := wanted - taking.after(at_once).attainable(key)) > 0:
             taking.take(key, taking.budget.free(key) + lacks, (one for one in offers if one not in at_once))
+            raise_to_fit()
         if before < need.wanted and (limit := pool.limit(key, MEMORY)):
             is_short, limit = need.needed > max(limit, has), max(limit, has)
             budget = pool.in_force(taking.budget) if is_short else taking.after(at_once)

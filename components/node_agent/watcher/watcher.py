@@ -11,6 +11,7 @@ from components.node_agent.watcher.kernel.idle_time import Ticks
 from components.node_agent.watcher.law.brake import Brake, Lever
 from components.node_agent.watcher.law.memory_rule import SHORTEST_PERIOD_S
 from components.node_agent.watcher.law.proposals import STANDS_S
+from components.node_agent.watcher.law.rest import usable_share
 from components.node_agent.watcher.meters.activity import Activity, Siblings
 from components.node_agent.watcher.meters.cpu_meter import PEAK_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan, range_of
@@ -192,7 +193,8 @@ class Watcher:
             need = one.awaited[0] if one.is_outdated and one.awaited and now < one.awaited[1] else None
             one.is_outdated = False
             if one.memory.limit < one.member["most"][MEMORY]:
-                need = one.memory.need(one.member["factor"], len(self._pool.cgroups)) or need
+                at_least = range_of(one.member, MEMORY).get("at_least", 0)
+                need = one.memory.need(one.member["factor"], len(self._pool.cgroups), at_least) or need
         one.memory.unchanged(now)
         one.due_at[MEMORY] = now + one.period_s
         return need or (one.brake.waiting if one.brake else None)
@@ -257,7 +259,8 @@ class Watcher:
         own = range_of(member, MEMORY)
         is_early = one.key in self._ranges.displacing and not own.get("returns_by_action")
         after_s = min(after_s, one.early_return.after_s(now)) if is_early else after_s
-        if (lower := one.memory.step_back(int(one.memory_floor), member["factor"], after_s)) is None:
+        lower = one.memory.step_back(int(one.memory_floor), member["factor"], after_s, usable_share(own))
+        if lower is None:
             return
         if own.get("returns_by_action") or MEMORY not in member["least"]:
             self._pool.propose(Change(one.key, MEMORY, limit, lower), Purpose.RETURN, now)

@@ -8,7 +8,7 @@ from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import permit
-from components.policy_manager.rules.permit import comes_second
+from components.policy_manager.rules.permit import comes_second, next_memory_raise
 from components.policy_manager.rules.plan import Plan
 from components.policy_manager.state import State, Work
 from schemas.capacity import usable
@@ -48,7 +48,7 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     found = ((one, bounds) for one in known if (bounds := _bounds(state, one, room, at, planned.get(one))))
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
-    owed = (_owed(node, plans) if workloads else None) or None
+    owed = (_owed(state, node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
     protection = _protection(node, [one for one in workloads if one.least_cpu])
     pinned = node.passes() or None
@@ -98,8 +98,8 @@ def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> 
     )
 
 
-def _owed(node: Node, plans: Sequence[Plan]) -> dict[str, Limits]:
-    """The targets of the actions that wait for capacity, and the desired limits that do not fit yet.
+def _owed(state: State, node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
+    """The targets of the actions that wait for capacity or are about to come, and desired limits that do not fit.
 
     While the node is asked for room, it must also know of the raises that are on their way.
     """
@@ -112,15 +112,21 @@ def _owed(node: Node, plans: Sequence[Plan]) -> dict[str, Limits]:
                 name for name in ROOMS if not (name in marks and (marks[name].is_loan or marks[name].preallocated))
             ]
             targets.append(Limits.model_validate(one.reported.desired).only(lasting))
-        if one.actions and (is_asked or not one.runs or any(_is_for_floor(it) for it in one.actions.values())):
+        if any(_is_owed(one, it, is_asked=is_asked) for it in one.actions.values()):
             targets.append(Limits.model_validate({name: it for name in ROOMS if (it := one.raises(name))}))
+        if one.fills_memory_at is not None and one.runs:
+            targets.append(Limits(memory_limit=next_memory_raise(state.facts(one, at))))
         if not (target := reduce(Limits.merged, targets, Limits()).only(ROOMS)).empty:
             owed[one.name] = target
     return {name: owed[name] for name in sorted(owed)[:PERMITTED_MAX]}
 
 
-def _is_for_floor(action: ScalingAction) -> bool:
-    return action.cause.type in (CauseType.MODE, CauseType.RETURN)
+def _is_owed(workload: Workload, action: ScalingAction, *, is_asked: bool) -> bool:
+    """What is owed takes even CPU that is in use. So a raise for a need counts only once it has been agreed."""
+    if not workload.runs or action.cause.type in (CauseType.MODE, CauseType.RETURN):
+        return True
+    is_agreed = action.keeps_room or action.action_id == workload.granted
+    return is_asked and (is_agreed or action.cause.type is CauseType.RESTORE)
 
 
 def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:

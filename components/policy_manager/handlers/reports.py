@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.clock_steps import age_ms
+from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.pullpiri.cpu_thresholds import policy_at_risk
@@ -14,6 +15,7 @@ from components.policy_manager.inputs.node import runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.measurement.tuning import CFS_PERIOD_S, SETTLED_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
@@ -89,6 +91,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 max_cpu_factor=_max_cpu_factor(state, workload),
             )
             _note_memory_usage(state, workload, sample, work.at)
+            _note_fast_growth(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
             workload.takes_all = _takes_all(workload, sample)
@@ -109,6 +112,21 @@ def _takes_all(workload: Workload, sample: ContainerUse) -> bool:
     has_filled = workload.takes_all or used >= TAKES_ALL_SHARE * size > 0
     needed = needed_cpu(used, (sample.cpu_pressure_percent or 0) / 100, len(sample.runs_on))
     return has_filled and needed >= WANTS_ALL_SHARE * size
+
+
+def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
+    """After its event, there is no time for a decrease and then a raise. So the node is asked for room before."""
+    before, limit, last_at = workload.sample, sample.limits.memory_limit, workload.fills_memory_at
+    if before is None or limit is None or not workload.watches_memory:
+        return
+    grown, span_s = sample.usage.memory - before.usage.memory, max(now - workload.sampled_at, CFS_PERIOD_S)
+    node = state.nodes[workload.node]
+    if reaches_limit_soon(sample.usage.memory, grown, span_s, limit) and not node.moves_memory(workload):
+        workload.fills_memory_at = now
+    elif last_at is not None and now - last_at >= SETTLED_S:
+        workload.fills_memory_at = None
+    if (last_at is None) != (workload.fills_memory_at is None):
+        state.mark_changed(workload)
 
 
 def _note_memory_usage(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:

@@ -110,7 +110,7 @@ def _following(
         return record.with_marks(
             **{name: replace(mark, limit=limit, cause=CauseType.LEND, lent_to=None, earned=0)}
         )
-    changed = replace(mark, limit=limit, cause=CauseType.RESTORE, earned=min(mark.earned, limit))
+    changed = replace(mark, limit=limit, cause=mark.cause_at(limit, baseline), earned=min(mark.earned, limit))
     if limit < mark.limit:
         is_lent = limit < baseline and name in ROOMS and workload.policy.lend
         changed = replace(changed, lent_to=(mark.lent_to or workload.name) if is_lent else None)

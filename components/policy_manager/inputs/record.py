@@ -55,6 +55,11 @@ class Mark:
         """Whether this is the CPU limit with which a background job borrows idle CPU, or its lowered weight."""
         return self.cause is CauseType.LEND and self.lent_to is None
 
+    def cause_at(self, limit: int, baseline: int) -> CauseType:
+        """The cause after a change without one of its own. The rest of a boost or a mode still ends with it."""
+        is_rest = self.cause in (CauseType.STARTUP_BOOST, CauseType.MODE) and baseline < limit < self.limit
+        return self.cause if self.cause and is_rest else CauseType.RESTORE
+
 
 @dataclass(frozen=True, kw_only=True)
 class GaveUp:

@@ -94,6 +94,8 @@ class Workload:
     """Since when it has used more memory than it was created with; None: it does not."""
     outgrown_mib: int | None = None
     """The memory limit that it was created with, if its steady usage is above that."""
+    fills_memory_at: float | None = None
+    """When its usage was last about to reach a memory limit that only an action can raise; None: not lately."""
     bounds_reached: frozenset[str] = frozenset()
     """The kinds of ceilings that left its newest performance event without a raise."""
     event: PerfEvent | None = None

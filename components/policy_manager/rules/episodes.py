@@ -150,7 +150,7 @@ def _mark_after(facts: Facts, name: str, limit: int, cause: Cause) -> Mark:
     return replace(
         mark,
         limit=limit,
-        cause=cause.type,
+        cause=mark.cause_at(limit, baseline) if cause.type is CauseType.RESTORE else cause.type,
         why=cause.message or "" if is_need or limit < facts.limits[name] else mark.why,
         need=0 if limit >= mark.need else mark.need,
         earned=earned,

@@ -18,8 +18,10 @@ STEP: Final = {CPU_LIMIT: 10, MEMORY_LIMIT: 4}
 """Its floor is rounded up to this, because each change costs a permit."""
 
 
-def is_idle_lender(facts: Facts) -> bool:
-    """Whether the workload may lend, and does not need its baseline."""
+def is_idle_lender(facts: Facts, name: str) -> bool:
+    """Whether the workload may lend from a limit, and does not need its baseline. A borrower lends no CPU."""
+    if name not in STEP or (name == CPU_LIMIT and facts.yields):
+        return False
     record = facts.record
     calm = record.episode is None and not facts.boosted and facts.now - record.needed_baseline_at >= WATCHED_S
     is_free = facts.paused is None and not facts.policy.observe
@@ -29,7 +31,7 @@ def is_idle_lender(facts: Facts) -> bool:
 def lowest(facts: Facts, name: str) -> int | None:
     """The limit down to which a workload lends; None: it lends nothing, or no more than it has lent."""
     usage, since = facts.usage, facts.now - WATCHED_S
-    if name not in STEP or not is_idle_lender(facts) or not facts.sampled or usage.cpu.first_at > since:
+    if not is_idle_lender(facts, name) or not facts.sampled or usage.cpu.first_at > since:
         return None
     if name == CPU_LIMIT:
         keeps = KEEPS * (usage.cpu.peak_uses.since(since) or 0)
@@ -44,7 +46,7 @@ def lowest(facts: Facts, name: str) -> int | None:
 def guaranteed(facts: Facts, name: str) -> int:
     """The limit that a workload gets at once. An idle lender gets the rest of its floor when there is room."""
     least, limit = floor(facts, name).limit, facts.limits[name]
-    if name not in STEP or not is_idle_lender(facts) or limit >= least:
+    if not is_idle_lender(facts, name) or limit >= least:
         return least
     has_enough = facts.usage.cpu.first_at > facts.now - WATCHED_S or not facts.sampled
     found = lowest(facts, name) or (limit if has_enough else least)

@@ -90,20 +90,24 @@ def _raise(node: Node, plan: Plan, name: str, wanted: list[Part], proposal: Prop
     if not _is_on_node(workload):
         return _raise_for_start(node, plan, name, wanted[0])
     part = next((one for one in wanted if one.cause is not CauseType.PERF), wanted[0])
-    # Where the watcher raises a limit by itself, it has better evidence of a queue than the event.
-    is_followed = facts.node_moves_cpu and facts.service
-    has_queue = (
-        name == CPU_LIMIT and facts.late and not is_followed and (facts.saturated or facts.episode.is_saturated)
-    )
-    is_guaranteed = part.cause not in (CauseType.PERF, CauseType.STARTUP_BOOST)
-    kind = NeedKind.FLOOR if is_guaranteed else NeedKind.QUEUE if has_queue else None
-    plan.asks[name] = Ask(part.limit, kind)
+    plan.asks[name] = Ask(part.limit, _need_kind(facts, name, part.cause))
     if proposal and proposal.purpose in (Purpose.NEED, Purpose.SHORTAGE):
         if KINDS[name].exceeds(part.limit, proposal.after):
             plan.denied.add(name)
         return _as_move(facts, name, part._replace(limit=min(part.limit, proposal.after)))._replace(waits=True)
     is_silent = workload.asked_at is not None and facts.now - workload.asked_at >= ANSWER_S
     return _as_move(facts, name, part) if is_silent or (node.permit and node.permit.problem) else None
+
+
+def _need_kind(facts: Facts, name: str, cause: CauseType) -> NeedKind | None:
+    if cause is CauseType.STARTUP_BOOST:
+        return NeedKind.BOOST if facts.saturated else None
+    if cause is not CauseType.PERF:
+        return NeedKind.FLOOR
+    # Where the watcher raises a limit by itself, it has better evidence of a queue than the event.
+    is_followed = facts.node_moves_cpu and facts.service
+    is_saturated = facts.saturated or facts.episode.is_saturated
+    return NeedKind.QUEUE if name == CPU_LIMIT and facts.late and is_saturated and not is_followed else None
 
 
 def _raise_for_start(node: Node, plan: Plan, name: str, wanted: Part) -> Move | None:

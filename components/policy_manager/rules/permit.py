@@ -8,7 +8,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import lending, preallocation
-from components.policy_manager.rules.degradation import maximum_is_open
+from components.policy_manager.rules.degradation import maximum_is_open, next_limit
 from components.policy_manager.rules.ranges import baseline_in_mode, ceiling, floor, why_not_preallocated
 from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
@@ -84,7 +84,7 @@ def rest(workload: Workload, facts: Facts, name: str) -> int | None:
     limit, least, refused = facts.limits[name], floor(facts, name).limit, workload.refusals.get(name)
     if facts.paused is not None or facts.policy.observe or name in facts.episode.given_up:
         return None
-    found = least if lending.is_idle_lender(facts) and limit < least else 0
+    found = least if lending.is_idle_lender(facts, name) and limit < least else 0
     if name in facts.preallocates and not why_not_preallocated(facts, name):
         found = preallocation.target(facts, name)
     # A service that is raised at the moment of need gets its peak need back only for a new container.
@@ -114,6 +114,12 @@ def _range(workload: Workload, facts: Facts, name: str, ask: Ask | None) -> dict
     """
     least, policy = baseline_in_mode(facts, name), facts.policy
     found: dict[str, Any] = {"floor": least, "rest": rest(workload, facts, name)}
+    if (at_least := policy.min.number(name) or 0) > least:
+        found["at_least"] = at_least
+    if name == MEMORY_LIMIT and facts.high_memory_is_short:
+        found["short_percent"] = policy.memory_percent
+    elif name == CPU_LIMIT and "cpu_percent" in policy.model_fields_set:
+        found["short_percent"] = policy.cpu_percent
     if ask:
         found |= {"need": ask.limit, "need_kind": ask.kind}
     if policy.observe:
@@ -183,6 +189,13 @@ def _memory(facts: Facts, fields: dict[str, Any], *, is_written: bool) -> Memory
         baseline=baseline if has_more and not stays else None,
         **fields,
     )
+
+
+def next_memory_raise(facts: Facts) -> int | None:
+    """The limit that an event about memory would ask for; None: it would get no raise."""
+    if MEMORY_LIMIT not in facts.limits or facts.paused is not None or facts.policy.observe:
+        return None
+    return wanted if (wanted := next_limit(facts, MEMORY_LIMIT)) > facts.limits[MEMORY_LIMIT] else None
 
 
 def memory_owed(facts: Facts) -> int:

@@ -279,7 +279,7 @@ def using(mean, lately=0):
 def kept_by(other, role="service", *, has_queue=True, by_action=False, need=2000):
     """The limit that a neighbour keeps on a full node, against a container that has 200m."""
     taker = Party(200, 200, 50, role, by_action=by_action)
-    short = cpu_rule.shortage_of_need(200, need, has_queue=has_queue)._replace(usage=need)
+    short = cpu_rule.shortage_of_need(200, need, "QUEUE" if has_queue else None)._replace(usage=need)
     found = cpu_rule.transfer(
         taker, short, need, {"other": other}, lambda lowered: 200 + other.limit - lowered.get("other", other.limit)
     )

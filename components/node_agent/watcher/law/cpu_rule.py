@@ -35,6 +35,7 @@ from components.node_agent.watcher.law.budget import STEP, is_worth, rounded_dow
 from components.node_agent.watcher.meters.bursts import LONGEST_BURST_S
 from components.node_agent.watcher.meters.cpu_meter import LASTS_S, THREAD, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, WORTH, Amounts, CpuRole, Transfer
+from schemas.proposals import NeedKind
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
@@ -158,10 +159,10 @@ def next_limit(short: Shortage, factor: float) -> int:
     return max(short.reach, wanted if short.reach > THREAD else 0) if reaches else wanted
 
 
-def shortage_of_need(limit: int, need: int, *, has_queue: bool) -> Shortage:
-    """An event's need as a shortage. The event has the evidence, because its service may not have been watched."""
-    lasted_s = LASTS_S * has_queue
-    return Shortage(limit, limit, 0, has_queue, need, limit, has_queue, lasted_s, lasts=has_queue)
+def shortage_of_need(limit: int, need: int, kind: str | None) -> Shortage:
+    """A need of the permit as a shortage. Its kind is the evidence, because the container may not be watched."""
+    has_queue, demand = kind is not None, need if kind == NeedKind.BOOST else limit
+    return Shortage(limit, limit, 0, has_queue, need, demand, has_queue, LASTS_S * has_queue, lasts=has_queue)
 
 
 def weight_protects(threads: int, awake_s: float) -> bool:

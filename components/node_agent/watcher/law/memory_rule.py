@@ -75,7 +75,7 @@ class MemoryRule:
         """The lowest safe limit. Cache that is not on disk yet counts, because the kernel may kill for it."""
         return math.ceil(self.used + self._unwritten + self._margin)
 
-    def need(self, factor: float, containers: int = 1) -> Need | None:
+    def need(self, factor: float, containers: int = 1, at_least: int = 0) -> Need | None:
         """The raise that one of a node's `containers` should get; None: it has not grown close to its limit."""
         wanted, rate, ahead_s = self.limit, self._rate, max(LOOKAHEAD_S, LOOKAHEAD_EACH_S * containers)
         if rate and self._has_grown(self._lowest):
@@ -85,15 +85,18 @@ class MemoryRule:
             return None
         needed = math.ceil(self.used + 2 * self._margin) if self.used + self._margin > self.limit else self.limit
         return Need(
-            wanted,
+            max(wanted, at_least),
             min(needed, wanted),
             {"used_memory": self.reported_usage, "growth_mib_s": round(self._sustained_rate)},
         )
 
-    def step_back(self, floor: int, factor: float, after_s: float) -> int | None:
-        """The lower limit that has sufficed for `after_s`; None: there is none. Call this after each reading."""
+    def step_back(self, floor: int, factor: float, after_s: float, share: float = 1.0) -> int | None:
+        """The lower limit that has sufficed for `after_s`; None: there is none. Call this after each reading.
+
+        At most `share` of that limit may be used.
+        """
         lower = max(floor, math.floor(self.limit / factor))
-        if self.used + self._unwritten > (1 - ROOM_SHARE) * lower:
+        if self.used + self._unwritten > min(share, 1 - ROOM_SHARE) * lower:
             self._needed_at = self._at
         grows = len(self._highs) > 1 and self._at - self._highs[-1][0] < STEADY_S
         if lower >= self.limit or self._at - self._needed_at < after_s or grows:

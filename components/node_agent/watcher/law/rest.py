@@ -15,7 +15,7 @@ from typing import Final
 from components.node_agent.watcher.law.budget import Budget
 from components.node_agent.watcher.law.cpu_rule import SMALLEST_CHANGE
 from components.node_agent.watcher.law.room import SUFFICES, Holder, Offer, at_ease, is_preallocated, turn
-from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
+from components.node_agent.watcher.plan import CPU, WORTH, Member, Range, range_of
 
 CALM_S: Final = 5.0
 """The raises of one peak follow each other faster, so nothing is handed out between two of them."""
@@ -25,6 +25,11 @@ FIRST_RETURN_S: Final = 0.5
 PER_RELAPSE, RELAPSES_MAX = 4, 4
 """Each relapse multiplies that time, which gives 2, 8, 32 and 128 s."""
 RELAPSES_KEPT_S: Final = 600.0
+
+
+def usable_share(own: Range) -> float:
+    """How much of a limit may be used without an event, which would raise it again."""
+    return own["short_percent"] / 100 / (1 + WORTH) if "short_percent" in own else 1.0
 
 
 class SlowReturn:
@@ -42,7 +47,7 @@ class SlowReturn:
         rest = max(member["least"].get(CPU) or own.get("lowest", limit), own.get("rest", 0), own.get("peak", 0))
         lower = max(rest, min(limit - SMALLEST_CHANGE, math.ceil(limit / member["factor"])))
         lower = rest if lower < rest + SMALLEST_CHANGE else lower
-        if limit != self._limit or busiest > SUFFICES * lower:
+        if limit != self._limit or busiest > min(SUFFICES, usable_share(own)) * lower:
             self._limit, self._needed_at = limit, now
         return lower if lower < limit and now - self._needed_at >= own.get("restore_after_s", math.inf) else None
 

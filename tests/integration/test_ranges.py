@@ -1,0 +1,125 @@
+"""The keys of a policy do their job, whether the watcher writes a limit or only proposes it."""
+
+from contextlib import ExitStack, closing
+
+import pytest
+
+from schemas.limits import Amount
+from tests.integration.marks import both_ways
+from tests.integration.queues import QueueVehicle
+
+pytestmark = both_ways
+SERVICE = {"class": "service"}
+
+
+@pytest.fixture
+def make():
+    with ExitStack() as made:
+        yield lambda *size, **sections: made.enter_context(closing(QueueVehicle(*size, **sections)))
+
+
+def serve(car, name, cpu, load, threads=1, **labels):
+    return car.serve(name, cpu, labels, load=load, threads=threads, threshold_ms=None)
+
+
+def limits_within(car, seconds, limit):
+    return {limit() for _ in car.run(seconds)}
+
+
+def test_a_boost_ends_on_time_although_a_neighbour_has_taken_a_part_of_it(make):
+    car = make()
+    other = serve(car, "other", 100, 0.02, **SERVICE)
+    car.wait(3)
+    serve(car, "nav", 100, 0.05, startup_cpu="1600m", startup_s="12", **SERVICE)
+    car.until(lambda: car.cpu("nav") == 1600, 2)
+    car.wait(2)
+    other.load = 0.25
+    car.wait(6)
+    assert 100 < car.cpu("nav") < 1600
+    car.until(lambda: car.cpu("nav") == 100, 6)
+
+
+def test_the_minimum_of_a_mode_ends_with_it_although_a_raise_came_before(make):
+    car = make(policy=[{"workload": "cam", "mode": "parking", "min": {"cpu": "1200m"}}])
+    serve(car, "cam", 100, 0.02, **SERVICE)
+    serve(car, "other", 100, 0.3, **SERVICE)
+    car.enter("parking")
+    car.until(lambda: car.cpu("cam") == 1200, 5)
+    car.enter(None)
+    car.add("new", 600, needs=10)
+    car.until(lambda: car.cpu("cam") == 100, 5)
+
+
+@pytest.mark.parametrize(("load", "takes"), [(0.7, True), (0.02, False)], ids=["held back", "idle"])
+def test_a_boost_gets_what_a_lower_priority_uses_only_while_it_is_held_back(make, load, takes):
+    car = make()
+    serve(car, "low", 100, 3, threads=2, priority="10", **SERVICE)
+    car.until(lambda: car.cpu("low") >= 1700, 10)
+    serve(car, "nav", 100, load, startup_cpu="1", startup_s="20")
+    car.wait(5)
+    assert (car.cpu("nav") >= 900, car.cpu("low") <= 900) == (takes, takes)
+
+
+def test_a_job_borrows_again_soon_after_it_has_given_for_a_peak(make):
+    car = make()
+    car.add_job(**{"class": "background"})
+    nav = serve(car, "nav", 100, 0.02, threads=2, **SERVICE)
+    car.until(lambda: car.cpu("job") > 1500, 15)
+    nav.load = 1.3
+    car.until(lambda: car.cpu("job") < 800, 4)
+    car.wait(3)
+    nav.load = 0.02
+    car.until(lambda: car.cpu("job") > 1200, 25)
+
+
+def test_a_cpu_raise_goes_at_least_to_the_minimum(make):
+    car = make()
+    web = serve(car, "web", 50, 0.01, cpu_min="0.4", **SERVICE)
+    car.wait(5)
+    web.load = 0.08
+    assert limits_within(car, 4, lambda: car.cpu("web")) == {50, 400}
+
+
+def test_a_memory_raise_goes_at_least_to_the_minimum(make):
+    car = make()
+    car.add("web", 100, 128, memory_min="400Mi", **SERVICE)
+    del car.needs["web"]
+    car.wait(5)
+    for used in (90, 110, 120):
+        car.runtime.set_usage("web", Amount(memory=used))
+        car.wait(1)
+    assert car.memory("web") == 400
+
+
+@pytest.mark.parametrize(("used", "rests_at"), [(72, 256), (40, 128)], ids=["above the share", "below it"])
+def test_memory_returns_only_to_a_limit_that_keeps_a_written_memory_percent(make, used, rests_at):
+    car = make(policy=[{"workload": "web", "memory_percent": 50, "restore_after_s": 4}])
+    car.add("web", 100, 128, **SERVICE)
+    del car.needs["web"]
+    car.runtime.set_usage("web", Amount(memory=72))
+    car.until(lambda: car.memory("web") == 256, 10)
+    car.runtime.set_usage("web", Amount(memory=used))
+    car.wait(70 * (rests_at < 256))
+    assert limits_within(car, 25, lambda: car.memory("web")) == {rests_at}
+
+
+@pytest.mark.parametrize(("load", "rests_at"), [(0.06, 200), (0.02, 100)], ids=["above the share", "below it"])
+def test_cpu_returns_only_to_a_limit_that_keeps_a_written_cpu_percent(make, load, rests_at):
+    car = make(policy=[{"workload": "job", "cpu_percent": 50, "restore_after_s": 4}])
+    car.add("job", 100, needs=60)
+    del car.needs["job"]
+    car.until(lambda: car.cpu("job") == 200, 10)
+    car.runtime.set_usage("job", Amount(cpu=round(1000 * load), memory=50))
+    car.wait(15 * (rests_at < 200))
+    assert limits_within(car, 25, lambda: car.cpu("job")) == {rests_at}
+
+
+def test_a_background_job_that_may_lend_gets_its_baseline_back_after_a_mode(make):
+    car = make(policy=[{"workload": "job", "mode": "parking", "max": {"cpu": "100m"}}])
+    car.add("job", 500, needs=10, lend="true", **{"class": "background"})
+    del car.needs["job"]
+    car.enter("parking")
+    car.until(lambda: car.cpu("job") == 100, 5)
+    car.idle(65)
+    car.enter(None)
+    car.until(lambda: car.cpu("job") >= 500, 8)
