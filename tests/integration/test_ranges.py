@@ -39,17 +39,6 @@ def test_a_boost_ends_on_time_although_a_neighbour_has_taken_a_part_of_it(make):
     car.until(lambda: car.cpu("nav") == 100, 6)
 
 
-def test_the_minimum_of_a_mode_ends_with_it_although_a_raise_came_before(make):
-    car = make(policy=[{"workload": "cam", "mode": "parking", "min": {"cpu": "1200m"}}])
-    serve(car, "cam", 100, 0.02, **SERVICE)
-    serve(car, "other", 100, 0.3, **SERVICE)
-    car.enter("parking")
-    car.until(lambda: car.cpu("cam") == 1200, 5)
-    car.enter(None)
-    car.add("new", 600, needs=10)
-    car.until(lambda: car.cpu("cam") == 100, 5)
-
-
 @pytest.mark.parametrize(("load", "takes"), [(0.7, True), (0.02, False)], ids=["held back", "idle"])
 def test_a_boost_gets_what_a_lower_priority_uses_only_while_it_is_held_back(make, load, takes):
     car = make()

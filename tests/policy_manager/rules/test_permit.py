@@ -146,7 +146,7 @@ OWED = BY_ACTION | {"floor": 200, "lowest": 100, "lowest_for": 51}
     ),
     case(
         "so is the room of an explicit memory_percent",
-        OWED,
+        OWED | {"short_percent": 80},
         memory=memory_at(200),
         high_memory_is_short=True,
         episode=episode(),
