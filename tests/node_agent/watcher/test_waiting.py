@@ -378,6 +378,19 @@ def test_a_service_near_its_limit_gets_cpu_that_is_in_use_only_if_its_queue_last
     assert (low.limits[CPU] < 820) == gives
 
 
+@pytest.mark.parametrize(("load", "gives"), [(345, False), (900, True)], ids=["slight", "a jump"])
+def test_slight_throttling_gets_cpu_that_is_in_use_only_if_it_lasts(load, gives):
+    node = Node(cpu=1200, processors=8)
+    low = serve(node, "low", 100, priority=10, threads=2, load=820)
+    high = serve(node, "high", 300, priority=100, load=40)
+    node.run(4)
+    high.load = load
+    node.run(0.45)
+    assert (low.limits[CPU] < 820) == gives
+    node.run(1.5)
+    assert high.limits[CPU] > load
+
+
 @pytest.mark.parametrize("by_watcher", [True, False])
 def test_a_job_gives_what_a_raise_grants_before_the_service_has_to_wait_for_it(node, by_watcher):
     job = lend(node, idle=True)

@@ -10,9 +10,8 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
    burst, it keeps the room for its own bursts, up to an even share. Lenders follow, with their unused baselines.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
-   that it needs. That queue must first last for half a second, if its recent ones were mere bursts, or if it was
-   already near its limit. The winner gives back only when another tenth is unused, or every dip in its usage
-   would move both limits.
+   that it needs. Unless its load has clearly jumped, that queue must first last for half a second. The winner
+   gives back only when another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. If it runs several threads, or has not got to sleep for half a
    second, background jobs give until a fifth of the processors is idle. They also give for its raise, since they

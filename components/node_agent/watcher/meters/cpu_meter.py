@@ -60,8 +60,7 @@ class Shortage(NamedTuple):
     throttled_s: float = 0.0
     """For how long it has been held back, if it `is_throttled`."""
     lasts: bool = False
-    """Whether its queue counts as a peak. It does at once, but only after `LASTS_S` if its recent queues were
-    bursts, or if it was already near its limit."""
+    """Whether its queue counts as a peak. It does at once if its load has clearly jumped, or after `LASTS_S`."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -184,7 +183,7 @@ class CpuMeter:
             demand=self.pressure.unhindered(self._mean(min(WINDOW_S, queued_s)), now),
             is_throttled=is_throttled,
             throttled_s=held_s if is_throttled else 0.0,
-            lasts=held_s >= LASTS_S or not (self._bursts.recur(now) or self._was_near(limit)),
+            lasts=is_throttled and (held_s >= LASTS_S or self._begins_peak(limit, suspicion.throttled_ms, now)),
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
@@ -280,9 +279,14 @@ class CpuMeter:
         lately = of_minute if recur else self._bursts.busiest_lately(now)
         return Usage(mean, busiest, of_minute, recur, self._was_throttled, lately)
 
-    def _was_near(self, limit: int) -> bool:
-        """Whether it has nearly used this limit for a second. Any short wait then throttles it for a moment."""
-        return sum(one >= QUOTA_SHARE * limit for one in list(self._windows)[-NEAR_WINDOWS - 1 :]) >= NEAR_WINDOWS
+    def _begins_peak(self, limit: int, throttled_ms: int, now: float) -> bool:
+        """Whether its load has clearly jumped. It is then throttled for most of what its quota leaves of a period.
+
+        A container that has nearly used its limit for a second looks the same after any short wait.
+        """
+        near = sum(one >= QUOTA_SHARE * limit for one in list(self._windows)[-NEAR_WINDOWS - 1 :])
+        is_deep = throttled_ms / 1000 >= self._period_s * (1 - limit / THREAD) / 2
+        return is_deep and near < NEAR_WINDOWS and not self._bursts.recur(now)
 
     def _is_throttled(self, throttled_us: int, limit: int) -> bool:
         """The throttled time is a sum over the processors.
