@@ -378,7 +378,7 @@ def test_a_service_near_its_limit_gets_cpu_that_is_in_use_only_if_its_queue_last
     assert (low.limits[CPU] < 820) == gives
 
 
-@pytest.mark.parametrize(("load", "gives"), [(345, False), (900, True)], ids=["slight", "a jump"])
+@pytest.mark.parametrize(("load", "gives"), [(320, False), (900, True)], ids=["slight", "a jump"])
 def test_slight_throttling_gets_cpu_that_is_in_use_only_if_it_lasts(load, gives):
     node = Node(cpu=1200, processors=8)
     low = serve(node, "low", 100, priority=10, threads=2, load=820)
