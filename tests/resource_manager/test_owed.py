@@ -72,3 +72,11 @@ def test_a_stopped_neighbour_gives_its_raise_but_not_its_baseline(bench, limit, 
     bench.scaled("a-1", "nav", cpu_limit=5000)
     bench.snapshot(container("cam"), container("nav", 5000, 2048, running=False, exit_code=137, oom_killed=True))
     assert bool(owed(bench, cam=cpu(limit))) == is_owed
+
+
+@pytest.mark.parametrize(("manual", "least"), [(True, 3500), (False, 2000)])
+def test_the_watcher_may_not_take_what_a_manual_action_is_setting(bench, manual, least):
+    bench.purpose = {"manual": manual}
+    bench.recorded(cpu_limit=3500)
+    owed(bench, bounds("cam", least_cpu=2000, cpu=CpuBounds()))
+    assert bench.only(Permit).workloads[0].least_cpu == least

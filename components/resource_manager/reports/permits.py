@@ -219,12 +219,18 @@ def _allowed(
         coming = (row and row.target.memory_limit) or 0
         if (floor := max(record.baseline("memory_limit"), record.least("memory_limit"), coming)) > memory.floor:
             changes["memory"] = memory.model_copy(update={"floor": floor})
-    cpu = (record.baselines or {}).get("cpu_limit")
-    # A policy's baseline may be lower, but it counts only from the first raise on, and never for a manual limit.
-    is_owners = cpu is not None and (cpu.manual or record.desired_limits.cpu_limit is None)
-    if asked.least_cpu and cpu and is_owners and cpu.value > asked.least_cpu:
-        changes["least_cpu"] = cpu.value
+    if asked.least_cpu and (least := _owners_cpu(work, record)) > asked.least_cpu:
+        changes["least_cpu"] = least
     if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed or record.borrows_above is None)):
         changes |= {"cpu": None, "least_cpu": None}
     granted = asked.model_copy(update=changes) if changes else asked
     return granted if most or granted.cpu or granted.memory else None
+
+
+def _owners_cpu(work: UnitOfWork, record: WorkloadRecord) -> int:
+    """The CPU limit that its owner has set or is setting. Until PolicyManager knows it, it looks like a raise."""
+    baseline, row = (record.baselines or {}).get("cpu_limit"), work.ledger.open_row(record.key)
+    # A policy's baseline may be lower, but it counts only from the first raise on, and never for a manual limit.
+    is_owners = baseline is not None and (baseline.manual or record.desired_limits.cpu_limit is None)
+    coming = row.target.cpu_limit if row and row.manual else None
+    return max(baseline.value if baseline and is_owners else 0, coming or 0)
