@@ -174,6 +174,16 @@ def test_podmans_value_from_before_an_instant_decrease_is_not_the_owners(bench, 
     assert cpu(bench).value == baseline
 
 
+@pytest.mark.parametrize(("present", "baseline"), [(4000, 2000), (3500, 3500)])
+def test_systemds_value_from_before_an_instant_decrease_is_not_the_owners(bench, present, baseline):
+    scale(bench, AUTOMATIC, 2500)
+    for limit in (4000, 3000):
+        bench.snapshot(cam(limit, instant=Limits(cpu_limit=limit), instant_waits=True))
+    bench.snapshot(cam(present))
+
+    assert cpu(bench).value == baseline
+
+
 def test_a_ledger_of_version_9_takes_an_increase_as_the_baseline(bench):
     scale(bench, AUTOMATIC, 3000)
     bench.close()

@@ -57,7 +57,8 @@ def follow_increases(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord
     is_known = record.confirmed_generation and record.confirmed_start[0] in (record.runtime_id, NO_START[0])
     if not (is_known and record.actual_known) or work.ledger.replaces_lost or record.key in work.ledger.active:
         return record
-    names = frozenset(name for name in record.mismatched if _is_owners_increase(record, name))
+    unreported = work.live.unreported.get(record.key) or ()
+    names = frozenset(name for name in record.mismatched if _is_owners_increase(record, name, unreported))
     if not names:
         return record
     increased = record.in_force.only(names)
@@ -66,7 +67,7 @@ def follow_increases(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord
     return release_limits(work, baselines.set_by_owner(record, increased, work.now.epoch_ms), names)
 
 
-def _is_owners_increase(record: WorkloadRecord, name: str) -> bool:
+def _is_owners_increase(record: WorkloadRecord, name: str, unreported: Iterable[Limits]) -> bool:
     """Whether a limit is above its baseline and its desired value, and is no earlier value of piriscale's."""
     baseline, present = (record.baselines or {}).get(name), record.in_force.number(name)
     if baseline is None or baseline.manual or present is None or name in (record.unrecorded or Limits()).by_name:
@@ -75,7 +76,7 @@ def _is_owners_increase(record: WorkloadRecord, name: str) -> bool:
     told = (record.synchronized or Limits()).number(name)
     if record.confirmed_start != record.start or record.confirmed_generation < record.generation:
         not_owners += [told, (record.highest_desired or Limits()).number(name)]  # a start applies what is stored
-    elif told and kind.same(told, present):
+    elif any(it and kind.same(it, present) for it in (told, *(one.number(name) for one in unreported))):
         return False  # Podman or systemd has not heard of an instant decrease yet, and has written its value again
     return all(kind.exceeds(present, value) for value in not_owners if value)
 

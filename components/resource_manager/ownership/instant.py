@@ -14,6 +14,8 @@ SETTLES_S: Final = 0.5
 
 A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
+UNREPORTED_MAX: Final = 4
+"""systemd is told of a change within a second, so it is never further behind."""
 
 
 def note_report(work: UnitOfWork, key: Key, container: ContainerReport) -> None:
@@ -135,6 +137,9 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     new = mismatches(changes, desired) or mismatches(desired.only(changes.by_name), changes)  # rounding is one-way
     if changes.empty or not (new or (has_lasted and is_settled)):
         return record
+    earlier = work.live.unreported.pop(record.key, None) or ()
+    if not has_lasted:
+        work.live.unreported[record.key] = (*earlier, changes)[-UNREPORTED_MAX:]
     recorded = _desiring(work, record, changes)
     if (is_settled or not record.managed) and not has_lasted:
         recorded = replace(recorded, confirmed_generation=recorded.generation)

@@ -271,6 +271,7 @@ class UnitOfWork:
             live.backoff,
             live.kept,
             live.lasted,
+            live.unreported,
             live.carries_over,
             live.plans,
             live.policies,

@@ -200,6 +200,8 @@ class Live:
     permits: Table[str, IssuedPermit] = field(default_factory=Table)
     lasted: Table[Key, bool] = field(default_factory=Table)
     """The workloads whose agent wants an instant change to be reported to Podman now."""
+    unreported: Table[Key, tuple[Limits, ...]] = field(default_factory=Table)
+    """The last instant changes since Podman was told of one. systemd may still have any of them."""
     carries_over: Table[Key, bool] = field(default_factory=Table)
     """The containers whose agent decides how much of an instant memory raise reaches a new run."""
     leases: Table[str, float] = field(default_factory=Table)
