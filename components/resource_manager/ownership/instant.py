@@ -138,8 +138,8 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     if changes.empty or not (new or (has_lasted and is_settled)):
         return record
     earlier = work.live.unreported.pop(record.key, None) or ()
-    if not has_lasted:
-        work.live.unreported[record.key] = (*earlier, changes)[-UNREPORTED_MAX:]
+    if record.instant and not has_lasted:
+        work.live.unreported[record.key] = (*earlier, record.instant)[-UNREPORTED_MAX:]
     recorded = _desiring(work, record, changes)
     if (is_settled or not record.managed) and not has_lasted:
         recorded = replace(recorded, confirmed_generation=recorded.generation)

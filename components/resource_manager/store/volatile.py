@@ -201,7 +201,7 @@ class Live:
     lasted: Table[Key, bool] = field(default_factory=Table)
     """The workloads whose agent wants an instant change to be reported to Podman now."""
     unreported: Table[Key, tuple[Limits, ...]] = field(default_factory=Table)
-    """The last instant changes since Podman was told of one. systemd may still have any of them."""
+    """The instant changes that newer ones have replaced since Podman was told. systemd may still have one."""
     carries_over: Table[Key, bool] = field(default_factory=Table)
     """The containers whose agent decides how much of an instant memory raise reaches a new run."""
     leases: Table[str, float] = field(default_factory=Table)
