@@ -92,6 +92,8 @@ RULES = {
             Edit("policy_manager/rules/permit.py", "_takes_part", "return facts.paused is None", "return False"),
             Edit("policy_manager/handlers/permits.py", "_protection", "WAITING_PERCENT", "50.0"),
             Edit("node_agent/watcher/meters/pressure.py", "hindrance", "is_full(usage / 1000 + share)", "True"),
+            Edit("node_agent/watcher/law/cpu_rule.py", "weight_protects", "threads == 1", "False"),
+            Edit("node_agent/watcher/cpu_control.py", "_relieve", "self._without_background(used)", "used"),
         ),
     ),
     "owners-revision": Rule(
