@@ -251,16 +251,16 @@ class CpuControl:
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
         """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
-        meter, awake_s = one.cpu, one.cpu.pressure.awake_s(now)
-        if now - self._relieved_at < PEAK_S or cpu_rule.weight_protects(meter.threads(now), awake_s):
+        if now - self._relieved_at < PEAK_S:
             return
-        waiting = self._waiting_for_lower_ranks(one, now)
-        if waiting < cpu_rule.WAITING_SHARE and not meter.catches_up(now):
+        meter, waiting = one.cpu, self._waiting_for_lower_ranks(one, now)
+        is_protected = cpu_rule.weight_protects(meter.threads(now), meter.pressure.awake_s(now))
+        if waiting < cpu_rule.WAITING_SHARE and (is_protected or not meter.catches_up(now)):
             return
         service, used = _party(one.member), self._usages(now, PEAK_S, lambda other: other is one)
         hindrance = min(waiting, meter.pressure.hindrance(meter.recent_usage(now, PEAK_S), now))
         yield from self._lower_for(one, cpu_rule.above_background(service), used, now)
-        if hindrance >= self._pool.plan.get("long_waiting_share", 1):
+        if not is_protected and hindrance >= self._pool.plan.get("long_waiting_share", 1):
             yield from self._lower_for(one, service, self._without_background(used), now)
 
     def _lower_for(self, one: Watched, taker: Party, used: Mapping[str, float], now: float) -> Iterator[Report]:

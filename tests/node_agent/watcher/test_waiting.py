@@ -335,15 +335,28 @@ def test_a_job_gives_for_a_raise_only_if_its_weight_does_not_protect_the_service
     assert bool(changes(node, "job")) == gives and (job.limits[CPU] < 1600) == gives
 
 
-@pytest.mark.parametrize(("seconds", "gives"), [(0.3, False), (1.2, True)], ids=["a moment", "lasting"])
-def test_a_job_gives_to_a_single_thread_that_no_longer_gets_to_sleep(seconds, gives):
+@pytest.mark.parametrize(("seconds", "gives"), [(0.4, False), (1.2, True)], ids=["a moment", "lasting"])
+def test_a_service_gives_to_a_single_thread_only_if_that_no_longer_gets_to_sleep(seconds, gives):
+    node = small_node()
+    node.cpu.host_load = 0.4
+    low = serve(node, "low", 100, priority=10, load=650)
+    nav = serve(node, "nav", 1000, priority=100, load=700)
+    node.run(4)
+    nav.processor = 0.5
+    node.run(seconds)
+    assert (low.limits[CPU] < 650) == gives
+
+
+def test_a_job_gives_at_once_to_a_single_thread_that_waits():
+    """Several such services can queue behind each other on one processor, while the job keeps the other."""
     node = small_node()
     job = lend(node, loan=1600, threads=2, least={CPU: 200}, counts_up_to={CPU: 200}, most_borrowed=1600)
     nav = serve(node, "nav", 1000, load=700)
     node.run(3)
+    assert job.limits[CPU] == 1600
     nav.processor = 0.6
-    node.run(seconds)
-    assert (job.limits[CPU] < 1600) == gives
+    node.run(0.3)
+    assert job.limits[CPU] < 1600
 
 
 @pytest.mark.parametrize(("low_load", "gives"), [(500, False), (750, True)], ids=["with the job", "without it"])

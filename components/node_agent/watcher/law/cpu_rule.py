@@ -13,10 +13,10 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
    that it needs. Unless its load has clearly jumped, that queue must first last for half a second. The winner
    gives back only when another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
-5. A service that only waits gets no higher limit. If it runs several threads, or has not got to sleep for half a
-   second, background jobs give until a fifth of the processors is idle. They also give for its raise, since they
-   have borrowed the CPU that counts as free. The other lower ranks follow if it waits long, never gets to sleep,
-   and the processors are full even without the background jobs. What they all gave comes back gradually.
+5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
+   processors is idle. If it runs several threads, or has not got to sleep for half a second, they also give for
+   its raise, since they have borrowed the CPU that counts as free. The other lower ranks then follow if it waits
+   long, and the processors are full even without the background jobs. What they all gave comes back gradually.
 6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
@@ -165,9 +165,9 @@ def shortage_of_need(limit: int, need: int, kind: str | None) -> Shortage:
 
 
 def weight_protects(threads: int, awake_s: float) -> bool:
-    """Whether nobody needs to give for a service that waits, and has not got to sleep for `awake_s`.
+    """Whether its weight is enough against the other services, and for the backlog from before a raise.
 
-    A single thread takes its processor from a lower weight. Several may queue behind each other instead.
+    A single thread that still gets to sleep does all its work. Several threads may queue behind each other.
     """
     return threads == 1 and awake_s < LASTS_S
 
