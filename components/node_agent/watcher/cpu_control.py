@@ -258,13 +258,17 @@ class CpuControl:
         if waiting < cpu_rule.WAITING_SHARE and (is_protected or not meter.catches_up(now)):
             return
         service, used = _party(one.member), self._usages(now, PEAK_S, lambda other: other is one)
-        hindrance = min(waiting, meter.pressure.hindrance(meter.recent_usage(now, PEAK_S), now))
+        usage = meter.recent_usage(now, PEAK_S)
+        hindrance = min(waiting, meter.pressure.hindrance(usage, now))
         yield from self._lower_for(one, cpu_rule.above_background(service), used, now)
         if not is_protected and hindrance >= self._pool.plan.get("long_waiting_share", 1):
-            yield from self._lower_for(one, service, self._without_background(used), now)
+            gain = cpu_rule.possible_gain(meter.threads(now), meter.limit, usage)
+            yield from self._lower_for(one, service, self._without_background(used), now, gain)
 
-    def _lower_for(self, one: Watched, taker: Party, used: Mapping[str, float], now: float) -> Iterator[Report]:
-        """If these usages fill its processors, lower those among them that rank below `taker`."""
+    def _lower_for(
+        self, one: Watched, taker: Party, used: Mapping[str, float], now: float, most: float = math.inf
+    ) -> Iterator[Report]:
+        """If these usages fill its processors, those that rank below `taker` give up to `most` together."""
         cpus = self._runs_on[one.key]
         full = {part: load for part, load in self._loads(used, one).items() if is_full(load[1] / load[0])}
         if full or (taker.rank, cpus) in self._waited:
@@ -278,7 +282,7 @@ class CpuControl:
             for part, load in full.items():
                 inside = (it for it in beside if self._runs_on[it.key] <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
-                if lowered := cpu_rule.relief(taker, -cpu_rule.room(*load), others, used):
+                if lowered := cpu_rule.relief(taker, min(most, -cpu_rule.room(*load)), others, used):
                     return lowered
             return {}
 

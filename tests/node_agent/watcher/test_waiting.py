@@ -434,13 +434,48 @@ def test_a_service_whose_usage_falls_while_it_waits_keeps_its_usual_usage(waits,
 
 @pytest.mark.parametrize(
     ("lasts", "demand", "reach", "kept"),
-    [(True, 2000, 6000, 2600), (True, 2800, 3000, 2100), (True, 1000, 3000, 2900), (False, 2400, 3000, 3100)],
+    [(True, 2000, 6000, 2600), (True, 2800, 2600, 2500), (True, 1000, 3000, 2900), (False, 2400, 3000, 3100)],
 )
 def test_a_lower_priority_gives_a_lasting_queue_what_it_has_shown_and_can_use(lasts, demand, reach, kept):
     short = Shortage(2000, 2000, 50, has_queue=True, reach=reach, demand=demand, is_throttled=True, lasts=lasts)
     urgent, low = Party(2000, 500, 100, "service"), Party(3100, 1000, 10, "service")
     moved = transfer(urgent, short, 4000, {"low": low}, lambda less: 2000 + 3100 - less.get("low", 3100))
     assert moved.lowered.get("low", 3100) == kept
+
+
+@pytest.mark.parametrize(
+    ("priorities", "by_action", "kept"),
+    [
+        ((20, 20, 20), False, [300, 300, 300]),
+        ((10, 20, 20), False, [300, 400, 400]),
+        ((20, 20, 20), True, [100, 100, 400]),
+    ],
+    ids=["equals", "the lowest first", "an action takes no small steps"],
+)
+def test_a_backlog_that_looks_like_a_whole_processor_gets_a_quarter_at_a_time(priorities, by_action, kept):
+    short = Shortage(400, 400, 60, has_queue=True, reach=1000, demand=950, is_throttled=True, lasts=True)
+    lower = {str(place): Party(400, 100, priority, "service") for place, priority in enumerate(priorities)}
+
+    def attainable(less):
+        return 1600 - sum(less.get(key, 400) for key in lower)
+
+    moved = transfer(Party(400, 100, 50, "service", by_action=by_action), short, 1000, lower, attainable)
+    assert [moved.lowered.get(key, 400) for key in lower] == kept
+
+
+@pytest.mark.parametrize(("limit", "gives_much"), [(420, False), (900, True)], ids=["little", "much"])
+def test_a_service_gives_to_a_single_thread_that_waits_no_more_than_that_can_gain(limit, gives_much):
+    node = small_node()
+    node.cpu.host_load = 0.7
+    low = serve(node, "low", 100, priority=10, threads=2, load=700)
+    high = serve(node, "high", limit, priority=100, load=380)
+    node.members["high"]["most"] = {MEMORY: 256}
+    node.install()
+    node.run(4)
+    assert low.limits[CPU] > 700
+    high.processor = 0.37
+    node.run(2)
+    assert low.limits[CPU] < 700 and (low.limits[CPU] < 600) == gives_much
 
 
 @pytest.mark.parametrize("has_psi", [True, False])

@@ -10,13 +10,15 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
    burst, it keeps the room for its own bursts, up to an even share. Lenders follow, with their unused baselines.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
-   that it needs. Unless its load has clearly jumped, that queue must first last for half a second. The winner
-   gives back only when another tenth is unused, or every dip in its usage would move both limits.
+   that it needs, and a quarter of their limits at a time. Unless its load has clearly jumped, that queue must
+   first last for half a second. The winner gives back only when another tenth is unused, or every dip in its
+   usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. If it runs several threads, or has not got to sleep for half a second, they also give for
    its raise, since they have borrowed the CPU that counts as free. The other lower ranks then follow if it waits
-   long, and the processors are full even without the background jobs. What they all gave comes back gradually.
+   long, and the processors are full even without the background jobs. To a single thread, they give no more
+   at a time than its limit lets it gain. What they all gave comes back gradually.
 6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
@@ -44,6 +46,8 @@ SERVICE_SLACK: Final = 0.375
 """Against a job or an event's bursts, a service keeps this share more than it uses, and so shows no shortage."""
 DRAIN_FACTOR: Final = 1.25
 """A lasting queue gets this multiple of the demand that it has shown, so that it also drains."""
+KEPT_SHARE: Final = 0.75
+"""What a service keeps of its limit in one step. A backlog looks like a higher load until it is worked off."""
 WAITING_SHARE: Final = 0.15
 """Background jobs give when a service waits for this share of its time. Its own threads cause a third of that."""
 RELIEVED_SHARE: Final = 0.8
@@ -88,6 +92,8 @@ def transfer(
     step, is_long = smallest_worthwhile_limit(taker.limit), short.throttled_s >= LASTS_S
     usable = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
     smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long and not taker.by_action else step)
+    services = (one for one in neighbours.values() if one.role == "service")
+    lowest_priority = min((it.priority for it in services if it.floor + SMALLEST_CHANGE <= it.limit), default=None)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         return _without_unused(other, taker, short, target)
@@ -99,6 +105,10 @@ def transfer(
 
     def of_jobs(other: Party, _target: int) -> int:  # rule 3
         return other.floor if other.role == "job" and _gives(other, taker) else other.limit
+
+    def of_lowest_priority(other: Party, _target: int) -> int:
+        is_next = _gives(other, taker) and other.priority == lowest_priority
+        return max(other.floor, math.floor(KEPT_SHARE * other.limit)) if is_next else other.limit
 
     def of_lower_ranks(other: Party, _target: int) -> int:
         return other.floor if _gives(other, taker) else other.limit
@@ -113,7 +123,8 @@ def transfer(
     for applies, rule, enough, most in (
         (not short.is_guess and any(one.lowest for one in neighbours.values()), of_lenders, usable, usable),
         (not short.is_guess, of_jobs, usable, usable),
-        (short.lasts, of_lower_ranks, step, needed),
+        (short.lasts and not taker.by_action, of_lowest_priority, step, needed),
+        (short.lasts, of_lower_ranks, step, needed if taker.by_action else step),
         (is_long, of_equals, step, usable if taker.by_action else step),
     ):
         if applies and limit < min(enough, usable):
@@ -170,6 +181,11 @@ def weight_protects(threads: int, awake_s: float) -> bool:
     A single thread that still gets to sleep does all its work. Several threads may queue behind each other.
     """
     return threads == 1 and awake_s < LASTS_S
+
+
+def possible_gain(threads: int, limit: float, usage: float) -> float:
+    """The most CPU in use that helps a service which waits. Several threads also need idle processors."""
+    return limit - usage if threads == 1 else math.inf
 
 
 def above_background(service: Party) -> Party:
