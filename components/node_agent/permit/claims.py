@@ -1,6 +1,15 @@
 """The agent's side of the pool that it shares with its watcher: the plan, and the claims of its calls.
 
-It blocks.
+It blocks. A raise waits for the pool's lock, so the agent encodes plans and lists containers without it.
+
+1. The agent joins its permit with the running containers, and stores the result as the plan.
+2. Before the watcher writes a limit, it notes the value. The agent's reports mark such a value as `instant`, so
+   ResourceManager takes it neither for drift nor for the owner's change.
+3. Before the agent updates a container, it claims the capacity. The watcher may raise a claimed container, but
+   does not lower it. The update keeps each instant value, unless it was decided with knowledge of that value, or
+   raises the limit further.
+4. Podman may overwrite a raise that was made during its call. The agent then writes that raise again.
+5. A value is recorded when Podman has accepted an update that names it as desired.
 """
 
 import logging
