@@ -261,6 +261,7 @@ class State:
             new_mark=partial(new_mark, workload.reported),
             floors=workload.reported.floors if workload.reported else {},
             requested=workload.reported.requested if workload.reported else frozenset(),
+            withheld=workload.reported.withheld_limits if workload.reported else frozenset(),
             possible=node.possible(workload),
             overcommitted=node.overcommitted,
             paused=None if pause is None else str(pause),

@@ -337,6 +337,42 @@ def test_a_mode_bounds_it_and_a_pause_hands_out_nothing(car):
     car.until(lambda: car.cpu("web") == 800, 1)
 
 
+def test_a_boost_and_a_minimum_above_the_target_end_at_the_target(make):
+    car = make(policy=[{"workload": "cam", "mode": "night", "min": {"cpu": "700m", "memory": "1500Mi"}}])
+    car.enter("night")
+    add(car, "cam", 100, 256, **ON)
+    add(car, "nav", 100, 256, startup_cpu="900m", startup_s="5", **ON)
+    car.wait(3)
+    assert (limits(car, "cam"), car.cpu("nav")) == ((700, 1500), 900), car.history()
+    car.enter(None)
+    car.wait(5)
+    assert car.changes("cam") == [700, 400] and car.changes("nav") == [900, 400], car.history()
+    assert car.memory("cam") == 1024
+
+
+@pytest.mark.parametrize("away_s", [0, 310], ids=["during its hold", "after its hold"])
+@pytest.mark.parametrize("reclaim", ["true", "false"])
+def test_after_a_return_to_a_node_that_has_filled_it_gets_what_fits(make, away_s, reclaim):
+    car = make()
+    add(car, "pre", 200, 1000, reclaim=reclaim, **ON)
+    add(car, "web", 200, 1200, **{"class": "service"})
+    use(car, "pre", 50)
+    car.wait(5)
+    assert car.memory("pre") == 4000
+    car.runtime.stop("pre")
+    car.changed()
+    car.idle(away_s)
+    for used in range(300, 4001, 100):
+        use(car, "web", used)
+        car.wait(0.5)
+    car.runtime.restart("pre")
+    car.changed()
+    car.wait(20)
+    state = car.retained[f"resources/state/{NODE}/pre"]
+    assert state.reason is None and 1000 < car.memory("pre") < 4000, car.history()
+    assert car.memory("web") > 4000 and fits(car)
+
+
 def release(car):
     car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "web"}))
 

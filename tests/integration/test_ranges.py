@@ -61,6 +61,18 @@ def test_a_job_borrows_again_soon_after_it_has_given_for_a_peak(make):
     car.until(lambda: car.cpu("job") > 1200, 25)
 
 
+def test_a_job_that_was_raised_to_its_maximum_before_it_borrowed_returns_that_when_it_is_no_job(make):
+    job = {"workload": "job", "class": "background", "max": {"cpu": "400m"}}
+    car = make(policy=[job | {"mode": "loans"}, {"workload": "job", "mode": "raises", "max": job["max"]}])
+    car.enter("raises")
+    car.add_job()
+    car.until(lambda: car.cpu("job") == 400, 30)
+    car.enter("loans")
+    car.wait(5)
+    car.enter(None)
+    car.until(lambda: car.cpu("job") < 400, 3)
+
+
 def test_a_cpu_raise_goes_at_least_to_the_minimum(make):
     car = make()
     web = serve(car, "web", 50, 0.01, cpu_min="0.4", **SERVICE)

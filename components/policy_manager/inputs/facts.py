@@ -70,6 +70,8 @@ class Facts:
     """The requests with a duration, by limit. Some may have ended."""
     requested: frozenset[str] = frozenset()
     """The limits that such a request has raised, and that have not returned yet."""
+    withheld: frozenset[str] = frozenset()
+    """The desired limits that its container lacks since it returned, because they no longer fit the node."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
     """For each limit, the most that the workload could use on its node, and the reason in words."""
     overcommitted: bool = False

@@ -114,15 +114,15 @@ class Node:
     def free_for(self, workload: Workload, name: str) -> int | None:
         """What ResourceManager has published as free; None: only the agent can tell what that leaves for it.
 
-        That is so in a pod or a set of processors, and while a raise of a neighbour is not counted yet.
+        That is so in a pod or a set of processors. The open raises of neighbours may not be counted yet.
         """
         if self.capacity is None or name not in ROOMS:
             return LARGEST_QUANTITY
         is_enclosed = any(one.limits.number(name) for one in workload.parents)
         is_enclosed |= name == CPU_LIMIT and any(is_confined(runs_on(workload), one) for one in self.sets())
-        if is_enclosed or any(one.raises(name) for one in self.workloads.values()):
-            return None
-        return ROOMS[name].room(self.capacity.available.less(margin(self.capacity)))
+        coming = sum(one.raises(name) for one in self.workloads.values())
+        free = ROOMS[name].room(self.capacity.available.less(margin(self.capacity)))
+        return None if is_enclosed else free - coming
 
     def others_hold_extra(self, beside: Workload, name: str) -> bool:
         """Whether another workload has a raise of this limit, which it may give back."""

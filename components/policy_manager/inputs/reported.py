@@ -103,3 +103,10 @@ class Reported:
     def withheld(self) -> bool:
         """Whether the container returned after its capacity was freed, and its desired limits do not fit yet."""
         return self.state.actual is not None and self.state.reason in SHORTAGES
+
+    @cached_property
+    def withheld_limits(self) -> frozenset[str]:
+        """Those of them that the node has no room for."""
+        actual = self.state.actual.numbers if self.state.actual else {}
+        short = (name for name, kind in ROOMS.items() if kind.shortage is self.state.reason and name in actual)
+        return frozenset(name for name in short if KINDS[name].exceeds(self.desired.get(name, 0), actual[name]))

@@ -15,13 +15,13 @@ from components.policy_manager.rules.degradation import next_limit
 from components.policy_manager.rules.leak import course_of
 from components.policy_manager.rules.permit import MEMORY_STEP
 from components.policy_manager.rules.plan import Plan
-from components.policy_manager.rules.preallocation import target
 from components.policy_manager.rules.ranges import (
     BORROWS,
     Part,
     baseline_in_mode,
     cap,
     floor,
+    preallocation_target,
     used_preallocation,
     why_not_preallocated,
 )
@@ -168,7 +168,7 @@ def _reclaimable_memory(plan: Plan) -> int | None:
 
 
 def _targets(facts: Facts) -> dict[str, int]:
-    return {name: target(facts, name) for name in ROOMS if name in facts.preallocates and name in facts.limits}
+    return {name: it for name in ROOMS if name in facts.limits and (it := preallocation_target(facts, name))}
 
 
 def _why_not_preallocated(plan: Plan) -> str | None:

@@ -24,9 +24,16 @@ from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
 from components.policy_manager.measurement.tuning import MEAN_S
-from components.policy_manager.rules import episodes, preallocation, verdict
+from components.policy_manager.rules import episodes, verdict
 from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
-from components.policy_manager.rules.ranges import BORROWS, Bound, Ceiling, baseline_in_mode, ceiling
+from components.policy_manager.rules.ranges import (
+    BORROWS,
+    Bound,
+    Ceiling,
+    baseline_in_mode,
+    ceiling,
+    preallocation_target,
+)
 from schemas.diagnosis import Bottleneck
 from schemas.enums import Reason
 from schemas.limits import KINDS
@@ -224,7 +231,7 @@ def next_limit(facts: Facts, name: str, too_low: int = 0) -> int:
     while KINDS[name].same(need, limit):  # the kernel's rounding would swallow the step of a small factor
         need += 1
     if name == CPU_LIMIT and facts.service and "factor" not in facts.policy.model_fields_set:
-        need = max(need, facts.peak_need, preallocation.target(facts, name) * (name in facts.preallocates))
+        need = max(need, facts.peak_need, preallocation_target(facts, name))
     return min(max(need, facts.policy.min.number(name) or 0), _most(facts, name).limit)
 
 

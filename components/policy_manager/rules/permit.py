@@ -7,9 +7,15 @@ from typing import Any, Final, NamedTuple
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.rules import lending, preallocation
+from components.policy_manager.rules import lending
 from components.policy_manager.rules.degradation import maximum_is_open, next_limit
-from components.policy_manager.rules.ranges import baseline_in_mode, ceiling, floor, why_not_preallocated
+from components.policy_manager.rules.ranges import (
+    baseline_in_mode,
+    ceiling,
+    floor,
+    preallocation_target,
+    why_not_preallocated,
+)
 from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
 from schemas.proposals import FLOOR_RANK, NeedKind
@@ -86,7 +92,7 @@ def rest(workload: Workload, facts: Facts, name: str) -> int | None:
         return None
     found = least if lending.is_idle_lender(facts, name) and limit < least else 0
     if name in facts.preallocates and not why_not_preallocated(facts, name):
-        found = preallocation.target(facts, name)
+        found = preallocation_target(facts, name)
     # A service that is raised at the moment of need gets its peak need back only for a new container.
     elif name == CPU_LIMIT and facts.peak_need and not (facts.policy.instant and facts.mark(name).cause):
         found = max(found, min(facts.peak_need, ceiling(facts, name).limit))
@@ -156,7 +162,7 @@ def returns_after_s(facts: Facts, name: str) -> float | None:
     if facts.paused is not None or policy.observe:
         return None
     if name == MEMORY_LIMIT:
-        is_at_rest = name in facts.preallocates and facts.limits[name] <= preallocation.target(facts, name)
+        is_at_rest = facts.limits[name] <= preallocation_target(facts, name)
         stays = is_at_rest or (episode and facts.mark(name).instant_at is None and facts.is_raised(name))
         return None if stays else policy.restore_after_s
     if facts.boosted or (episode and (episode.steps or episode.judged)):

@@ -1,19 +1,11 @@
-"""The limit that a workload with `preallocate` rests at. The node gives it from free capacity. Pure."""
+"""Which part of a limit counts as preallocated. The node gives that from free capacity. Pure."""
 
-import math
 from dataclasses import replace
 
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import MEMORY_LIMIT, Record
+from components.policy_manager.inputs.record import Record
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.ranges import ceiling, why_not_preallocated
-
-
-def target(facts: Facts, name: str) -> int:
-    """The limit that preallocation aims at: the workload's `max`, or else a multiple of its baseline."""
-    factor = facts.policy.max_memory_factor if name == MEMORY_LIMIT else None
-    multiple = math.floor(facts.baseline(name) * (factor or tuning.PREALLOCATION_FACTOR))
-    return min(facts.policy.max.number(name) or multiple, ceiling(facts, name).limit)
+from components.policy_manager.rules.ranges import preallocation_target, why_not_preallocated
 
 
 def mark_raises(facts: Facts) -> Record:
@@ -25,7 +17,8 @@ def mark_raises(facts: Facts) -> Record:
     for name, mark in facts.record.marks.items():
         if name in facts.limits and mark.limit > facts.baseline(name) and not why_not_preallocated(facts, name):
             is_over = facts.record.episode is None and facts.now - facts.record.raised_at >= tuning.SETTLED_S
-            is_needed = mark.earned > facts.baseline(name) and not (is_over and mark.limit <= target(facts, name))
+            is_at_rest = is_over and mark.limit <= preallocation_target(facts, name)
+            is_needed = mark.earned > facts.baseline(name) and not is_at_rest
             earned = mark.earned if is_needed else facts.baseline(name)
             if not mark.preallocated or earned != mark.earned:
                 marked[name] = replace(mark, preallocated=True, earned=earned)

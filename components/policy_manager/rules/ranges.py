@@ -135,8 +135,9 @@ def ended_parts(facts: Facts, name: str) -> Iterator[Part]:
         yield Part(ceiling(facts, name).limit, CauseType.LEND, ceiling(facts, name).why)
     if facts.paused is not None:
         return
-    if mark.cause in _TEMPORARY and not facts.has_preallocation(name):
-        yield Part(own, mark.cause, _TEMPORARY[mark.cause])
+    if mark.cause in _TEMPORARY:
+        rest = preallocation_target(facts, name) or used_preallocation(facts, name)
+        yield Part(max(own, rest), mark.cause, _TEMPORARY[mark.cause])
     # The hold of a container with `reclaim = false` yields nothing, so it must not include preallocation.
     why = "it does not run" if facts.stopped and not facts.policy.reclaim else why_not_preallocated(facts, name)
     if mark.preallocated and why and name not in facts.episode.given_up:
@@ -147,12 +148,23 @@ def _loan_end(facts: Facts) -> str:
     return "it does not run" if facts.borrows else "this is its baseline"
 
 
+def preallocation_target(facts: Facts, name: str) -> int:
+    """The limit that preallocation aims at: the workload's `max`, or else a multiple of its baseline; 0: none."""
+    if name not in facts.preallocates:
+        return 0
+    factor = facts.policy.max_memory_factor if name == MEMORY_LIMIT else None
+    multiple = math.floor(facts.baseline(name) * (factor or tuning.PREALLOCATION_FACTOR))
+    return min(facts.policy.max.number(name) or multiple, ceiling(facts, name).limit)
+
+
 def why_not_preallocated(facts: Facts, name: str) -> str | None:
     """Why a workload must not hold a preallocated limit, even if its node has room; None: it may."""
     if name not in facts.preallocates:
         return "preallocation is switched off"
     if facts.policy.observe:
         return "it is only observed"
+    if name in facts.withheld:
+        return "its node has filled while it did not run"
     if name == CPU_LIMIT and CPU_LIMIT in facts.episode.given_up:
         return "more CPU did not help it"
     if name == CPU_LIMIT and facts.has_loan:

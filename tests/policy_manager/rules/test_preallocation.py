@@ -1,8 +1,8 @@
 """What a workload gets before it needs it."""
 
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
-from components.policy_manager.rules.preallocation import mark_raises, target
-from components.policy_manager.rules.ranges import why_not_preallocated
+from components.policy_manager.rules.preallocation import mark_raises
+from components.policy_manager.rules.ranges import preallocation_target, why_not_preallocated
 from tests.policy_manager.rules.given import (
     CPU,
     MEMORY,
@@ -27,7 +27,8 @@ from tests.policy_manager.rules.given import (
     case("a raise does not move it", (800, 400), cpu=cpu_at(400), memory=memory_at(200)),
 )
 def test_the_target_for_cpu_and_memory(given, expected):
-    assert (target(facts(**given), CPU_LIMIT), target(facts(**given), MEMORY_LIMIT)) == expected
+    both = (CPU_LIMIT, MEMORY_LIMIT)
+    assert tuple(preallocation_target(facts(preallocates=both, **given), name) for name in both) == expected
 
 
 @table(
