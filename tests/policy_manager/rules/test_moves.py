@@ -1,12 +1,16 @@
 """Which actions a workload gets. Unless a case says otherwise, its node is full."""
 
+import pytest
+
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.reported import Foreign
 from components.policy_manager.rules.moves import next_moves, plan_for
 from schemas.enums import CauseType
 from schemas.instant import Proposal
 from schemas.labels import OwnPolicy
+from schemas.limits import Limits
 from schemas.proposals import NeedKind, Purpose
+from schemas.scaling import Cause, ScalingAction
 from tests.policy_manager.rules.given import (
     CPU,
     NOW,
@@ -81,6 +85,15 @@ def cpu_move(made):
 )
 def test_the_move_for_a_range_or_an_event(given, expected):
     assert cpu_move(plan(**given)) == expected
+
+
+@pytest.mark.parametrize(("free_cpu", "expected"), [(1000, (400, PERF)), (700, None)])
+def test_a_raise_goes_at_once_only_if_it_fits_beside_the_open_raise_of_a_neighbour(free_cpu, expected):
+    known = facts(**ASKS)
+    nav, other = workload(limits=known.limits, record=known.record), workload("other")
+    change = {"target": Limits(cpu_limit=600), "before": Limits(cpu_limit=200), "cause": Cause(type=PERF)}
+    other.actions["a"] = ScalingAction(action_id="a", node=other.node, workload_id="other", **change)
+    assert cpu_move(plan_for(node(nav, other, free_cpu=free_cpu, permitted=[bounds()]), nav, known)) == expected
 
 
 @table(
