@@ -28,8 +28,8 @@ from broker.thinning import Thinned
 from schemas.codec import Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Message
-from schemas.operations import ComponentStatus
-from schemas.topics import GATEWAY
+from schemas.operations import ComponentStatus, DeadLetter
+from schemas.topics import GATEWAY, is_control
 
 _log = logging.getLogger(__name__)
 
@@ -119,6 +119,8 @@ class Gateway:
         self.problem: str | None = None
         self.shortcut: Callable[[Frame], bool] = lambda _: False
         """Publishes a sample on the private broker in a cheaper way, or returns False; see `broker.sharing`."""
+        self.on_refused_order: Callable[[DeadLetter], None] = lambda _: None
+        """Is told of a guest's mode or pause. Its sender waits for no answer, so the owner must learn of it."""
         self._prefix = TopicPrefix(private.topic_prefix)
         self._remedy = guests.remedy(private.host)
         status = partial(
@@ -242,9 +244,11 @@ class Gateway:
         if self._answers >= REFUSALS_PER_S or len(topic) > TOPIC_LENGTH_MAX:
             return
         self._answers += 1
-        letter = self._frame_of(guests.dead_letter(topic, delivery.payload, self._remedy))
-        self._public.publish(letter)
-        self._private.publish(letter)
+        letter = guests.dead_letter(topic, delivery.payload, self._remedy)
+        self._public.publish(frame := self._frame_of(letter))
+        self._private.publish(frame)
+        if is_control(topic):
+            self.on_refused_order(letter)
         # Only the guests get the status. Its id may be that of an action which the components are working on.
         if status := guests.rejection(topic, delivery.payload, self._remedy):
             self._public.publish(self._frame_of(status))

@@ -76,6 +76,12 @@ def test_an_action_on_the_port_changes_nothing(system, guest):
     assert "piriscale_gateway_refused_messages_total 0.0" not in get(system.metrics_port, "/metrics")[1]
 
 
+def test_a_mode_on_the_port_needs_attention_because_its_sender_does_not_learn_that_it_failed(system, guest):
+    guest.publish("control/mode", b'{"mode": "parking"}', 1, retain=True)
+    eventually(lambda: "control/mode" in system.cli("status", "--json").stdout, "status names the topic")
+    assert system.cli("status").exit_code == 1
+
+
 def test_a_metric_on_the_port_reaches_the_components(system, guest):
     def heard():
         guest.say(f"metrics/{NODE}/app/sim-2", {"latency_ms": 12})

@@ -64,7 +64,7 @@ class Dispatcher:
         """What was wrong with the component at the last tick, in words; None when all was well."""
         self._component = component
         self._outbox = Outbox(component, bus, submit, wire, now, log)
-        self.counters = self._outbox.counters
+        self.counters, self.note_letter = self._outbox.counters, self._outbox.note_letter
         self._in_turn = False
         self._status = status
         self._other_releases = OtherReleases(status.now().version)

@@ -100,9 +100,14 @@ class Outbox:
             head=malformed.head,
         )
         if not is_of_application(topic):  # MonitoringServer reports those, until their sender is mended
-            self._letters = self._letters * (now < self._reported_until) + 1
-            self._last_letter, self._reported_until = letter, now + REPORTED_S
+            self.note_letter(letter)
         return [letter]
+
+    def note_letter(self, letter: DeadLetter) -> None:
+        """Let the component's status tell of a dead letter."""
+        now = self._now().monotonic
+        self._letters = self._letters * (now < self._reported_until) + 1
+        self._last_letter, self._reported_until = letter, now + REPORTED_S
 
     def recent_letters(self, now: float) -> str | None:
         """The dead letters of the last minutes in words; None: there were none."""

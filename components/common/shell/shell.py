@@ -93,7 +93,7 @@ class Shell:
             raise
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
         self._dispatcher = Dispatcher(component, self.bus, self._status, self._calls.begin, wire=wire, log=log)
-        self.counters = self._dispatcher.counters
+        self.counters, self.note_letter = self._dispatcher.counters, self._dispatcher.note_letter
         self._events: deque[tuple[BusEvent, Instant | None]] = deque()
         self._turn_due = False
         self.noise = Noise(self.bus.counts.thinned)

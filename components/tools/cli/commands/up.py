@@ -201,6 +201,8 @@ def _serve(
     (_keep_components if keep else _add_components)(process, roles, settings)
     if managed is not None:
         _report_losses(managed, process)
+    if gateway is not None:
+        gateway.on_refused_order = partial(_report_refused_order, process)
     with _signals_handled(process, context) as ends, contextlib.ExitStack() as listening:
         listening.enter_context(statistics or contextlib.nullcontext())
         listening.enter_context(gateway or contextlib.nullcontext())
@@ -228,6 +230,13 @@ def _report_losses(brokers: "Brokers", process: Process) -> None:
     for shell in process.shells:
         if shell.role is Role.MONITORING_SERVER:
             shell.component.stored_files = {**shell.component.stored_files, **brokers.stored_files}
+
+
+def _report_refused_order(process: Process, letter: DeadLetter) -> None:
+    """Only guests get the gateway's status, so MonitoringServer reports this too."""
+    for shell in process.shells:
+        if shell.role is Role.MONITORING_SERVER:
+            shell.note_letter(letter)
 
 
 def _with_gateway(connect: Connect, settings: Settings, roles: Sequence[Role]) -> tuple[Connect, "Gateway | None"]:
