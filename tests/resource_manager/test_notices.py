@@ -65,6 +65,15 @@ def test_each_absence_of_an_agent_is_told_once_although_resource_manager_restart
     assert told(kept) == [lost, f"the agent of {NODE} is back"] * 2
 
 
+def test_the_return_of_an_agent_that_has_restarted_is_told_once(kept):
+    kept.agent_is(ConnectionState.LOST)
+    kept.boot_id += 1
+    kept.agent_is(ConnectionState.READY)
+    for _ in range(2):
+        kept.snapshot(container("cam"))
+    assert told(kept).count(f"the agent of {NODE} is back") == 1
+
+
 def test_a_change_by_another_program_and_the_contest_are_told_once(scaled):
     scaled.snapshot(container("cam", 50))
     scaled.reconciled(scaled.only(Reconcile))

@@ -143,7 +143,7 @@ def _apply_report(
     """
     stamp = (report.boot_id, report.seq)
     presence.note_heartbeat(work, report.node, stamp)
-    presence.note_boot(work, node, report.boot_id)
+    presence.note_boot(work, work.node(report.node), report.boot_id)
     if is_first:
         work.new_nodes.add(report.node)
         _follow_node_rename(work, report)
