@@ -73,6 +73,17 @@ def test_the_floor_of_a_start_that_was_not_seen_holds_until_one_is_seen():
     assert "not seen" not in told.message
 
 
+@pytest.mark.parametrize(("started_at", "cpu"), [(1, 140), (2, 400)], ids=["the same run", "another run"])
+def test_the_work_between_two_observations_of_one_run_is_no_part_of_its_start(started_at, cpu):
+    app = Observed()
+    deploy(app, "app")
+    assert app.run(40, cpu=0, age_ms=600_000, cpu_time_ms=100, runtime_id="app-one").recommended.cpu_limit == 140
+    app.clock.sleep(60)
+    deploy(app, "app", started_at=started_at)
+    told = app.run(40, cpu=0, age_ms=700_000, cpu_time_ms=9000, runtime_id="app-one")
+    assert told.recommended.cpu_limit == cpu
+
+
 def test_a_start_needs_the_same_whether_or_not_a_limit_held_it_back():
     assert start(Observed(), [1000]).recommended.cpu_limit == 340
     held = start(Observed(), [50] * 20, cpu_throttled_percent=100, limits=Limits(cpu_limit=50))

@@ -31,6 +31,8 @@ class Run:
     runtime_id: str
     began: float
     sampled: float
+    is_resumed: bool = False
+    """Whether earlier samples of this run were learnt, as before a restart of PolicyManager."""
     span: Span = field(default_factory=Span)
     stalled_s: float = 0.0
     """The time of `span` in which it was late, or waited for a processor or for memory."""
@@ -104,7 +106,7 @@ class Run:
         if start.seen:
             earlier = record.start_cpu[:-1] if counted else record.start_cpu
             record.start_cpu = [*earlier, start.millicores][-STARTS_MAX:]
-        else:
+        elif not self.is_resumed:  # all that it has used since would count as its start
             record.unseen_start_cpu = start.millicores
         return start.millicores != before
 

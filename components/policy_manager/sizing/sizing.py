@@ -163,7 +163,8 @@ class Sizing:
         if use.oom_kills and use.runtime_id == self._superseded.get(key):
             return
         if run is None or not run.is_continued_by(use, at):
-            run = self._runs[key] = Run(use.runtime_id, at, at)
+            is_resumed = use.runtime_id == record.runtime_id and bool(record.run_peak and record.unseen_start_cpu)
+            run = self._runs[key] = Run(use.runtime_id, at, at, is_resumed)
             record.started()
             if key in self._withdrawn:
                 self._withdrawn.remove(key)
