@@ -29,7 +29,7 @@ from schemas.codec import Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Message
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.topics import GATEWAY, is_control
+from schemas.topics import GATEWAY
 
 _log = logging.getLogger(__name__)
 
@@ -247,7 +247,7 @@ class Gateway:
         letter = guests.dead_letter(topic, delivery.payload, self._remedy)
         self._public.publish(frame := self._frame_of(letter))
         self._private.publish(frame)
-        if is_control(topic):
+        if guests.is_order(topic, delivery.payload):
             self.on_refused_order(letter)
         # Only the guests get the status. Its id may be that of an action which the components are working on.
         if status := guests.rejection(topic, delivery.payload, self._remedy):

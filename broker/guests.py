@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from schemas.codec import HEAD_BYTES, TEXT_LENGTH_MAX, BadRequest, decode
+from schemas.codec import HEAD_BYTES, TEXT_LENGTH_MAX, BadRequest, Malformed, decode
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.message import Wire
 from schemas.operations import DeadLetter, RejectReason
 from schemas.scaling import ScalingAction, ScalingStatus
-from schemas.topics import DEBUG_PREFIX, GATEWAY, OBSERVABLE, SECRETS_PREFIX, TOPICS, Role
+from schemas.topics import DEBUG_PREFIX, GATEWAY, OBSERVABLE, SECRETS_PREFIX, TOPICS, Role, is_control
 
 READABLE: Final = tuple(f"{prefix}{topic.filter()}" for prefix in ("", DEBUG_PREFIX) for topic in OBSERVABLE)
 """The filters of all topics that guests can read. No two of them overlap, so each message arrives once."""
@@ -37,6 +37,11 @@ def is_metric(topic: str) -> bool:
 def is_ours(topic: str) -> bool:
     """Whether this topic, which has no prefix, is one of piriscale's. A source's wide filter can match those."""
     return _OURS.fullmatch(topic) is not None
+
+
+def is_order(topic: str, payload: bytes) -> bool:
+    """Whether the owner could have set a mode or a pause with this. A probe of `doctor` is unreadable."""
+    return is_control(topic) and not isinstance(decode(topic, payload), Malformed)
 
 
 def remedy(private_socket: str) -> str:

@@ -10,6 +10,7 @@ from broker import gateway as gateways
 from broker import guests
 from broker.gateway import Gateway
 from broker.options import BrokerOptions
+from components.tools.cli.doctor.rights import PROBE_BODY
 from schemas.topics import TOPICS, Role
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.plain import PlainClient
@@ -138,6 +139,20 @@ def test_a_pause_or_a_mode_is_refused_with_the_remedy_and_does_not_stay(make, to
         assert (letter["topic"], letter["reason"]) == (topic, "forbidden")
         assert "as root" in letter["message"]
     assert retained(sides.public) == {}
+
+
+@pytest.mark.parametrize(
+    ("topic", "payload", "expected"),
+    [
+        ("control/mode", b'{"mode": "parking"}', True),
+        ("control/mode", b"", True),
+        ("control/scaling", b'{"paused": true}', True),
+        ("control/mode", PROBE_BODY, False),
+        (STATE, b"", False),
+    ],
+)
+def test_only_a_mode_or_a_pause_that_would_have_worked_is_reported_to_the_owner(topic, payload, expected):
+    assert guests.is_order(topic, payload) is expected
 
 
 @pytest.mark.parametrize("forged", [b"forged", b""])
