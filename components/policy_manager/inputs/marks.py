@@ -105,11 +105,13 @@ def _following(
         mark = new_mark(reported, name, known.value)
     if mark is None:
         return record
-    # A raise becomes a loan when the job may borrow, even if the limit stays.
-    begins_loan = name == CPU_LIMIT and mark.cause is CauseType.PERF and reported.state.cpu_baseline is not None
     if KINDS[name].same(mark.limit, limit) and mark is record.marks.get(name):
-        loan = replace(mark, cause=CauseType.LEND, earned=0)
-        return record.with_marks(**{name: loan}) if begins_loan else record
+        # A job's raise becomes a loan when it may borrow. What it has for its peaks as a service does not.
+        is_raised_job = name == CPU_LIMIT and mark.cause is CauseType.PERF and record.headroom is None
+        begins_loan = is_raised_job and reported.state.cpu_baseline is not None
+        return (
+            record.with_marks(cpu_limit=replace(mark, cause=CauseType.LEND, earned=0)) if begins_loan else record
+        )
     baseline, at = baselines(workload, record, {name: limit})[name], reported.at
     if _is_loan(workload, reported, name, limit, baseline):
         return record.with_marks(
