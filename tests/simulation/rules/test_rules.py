@@ -377,7 +377,7 @@ RULES = {
         "a burst takes what a lower priority uses",
         "node_agent/watcher/law/cpu_rule.py",
         "transfer",
-        "(short.lasts and not taker.by_action, of_lowest_priority",
+        "(short.lasts and (not taker.by_action), of_lowest_priority",
         "(True, of_lower_ranks",
         story="bursts",
         invariant="41",
