@@ -133,9 +133,13 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
     is_in_set = refusal is not None and refusal.parent and kind_of_parent(refusal.parent) == "cpuset"
     if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]) and not (is_pinned and is_in_set):
         return diagnosis_of(name, describe(refusal), tuple(refusal.holders), refusal.parent)
-    # The memory of a container that does not run can be refused for want of the CPU that it would hold with it.
-    is_full = refused is not None and refused.shortage and refused.shortage is KINDS[name].shortage
-    if refused is not None and is_full and facts.limits[name] < most.limit:
+    # A stopped container that gets more memory must also reserve its CPU, so a lack of CPU can refuse that raise.
+    if (
+        refused
+        and refused.shortage
+        and refused.shortage is KINDS[name].shortage
+        and facts.limits[name] < most.limit
+    ):
         return new_diagnosis(Bottleneck.NODE_FULL, refused.text.removeprefix(f"{refused.reason}: "), name)
     return new_diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
 
