@@ -46,7 +46,6 @@ from components.node_agent.updating.commands import Commands
 from components.node_agent.updating.store import IntentStore
 from components.node_agent.updating.update import UpdateProcedure
 from components.node_agent.updating.write_queue import ACTIVE_MAX, Settling
-from components.node_agent.watcher.plan import CPU
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
@@ -177,7 +176,7 @@ class NodeAgent(Component):
             self._reporter.carries_over = self._permits.carries_over
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
-            self.handlers[WatcherRefused] = self._refused
+            self.handlers[WatcherRefused] = self._permits.on_refusal
             self.handlers[WatcherProposed] = self._proposed
             self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHealth] = self._permits.on_health
@@ -327,13 +326,8 @@ class NodeAgent(Component):
         """The watcher has written."""
         self._metrics.count(change)
         is_cpu_raise = change.after.cpu_limit and is_raise(change)
-        samples = self._sampler.on_cpu_shortage(change.runtime_id, now) if is_cpu_raise else ()
+        samples = self._sampler.on_cpu_raise(change.runtime_id, now) if is_cpu_raise else ()
         return [*samples, *self._snapshots.limits_changed(now, by_watcher=True)]
-
-    def _refused(self, news: WatcherRefused, now: Instant) -> list[Output]:
-        status = self._permits.on_refusal(news, now) if self._permits else []
-        is_of_cpu = news.refusal["limit"] == CPU
-        return [*status, *(self._sampler.on_cpu_shortage(news.refusal["runtime_id"], now) if is_of_cpu else ())]
 
     def _proposed(self, news: WatcherProposed, now: Instant) -> list[Output]:
         is_awaited = news.proposal["purpose"] == Purpose.NEED and news.proposal["after"] > news.proposal["before"]

@@ -26,9 +26,25 @@ def test_a_peak_is_reported_without_quick_checks_and_with_few_fast_samples(monke
     assert car.plan("app").peak_need >= 700
 
 
+def test_a_full_node_sends_only_its_regular_samples_once_all_have_their_weights(monkeypatch):
+    """The watcher raises, lowers and refuses all the time here. No sample could change any of that."""
+    car = Services()
+    car.add_job(**{"class": "background"})
+    about = {"threshold_ms": None, "load": 0.06, "threads": 2}
+    services = [car.serve(f"app-{it}", labels=SERVICE | {"priority": str(it)}, **about) for it in (10, 90)]
+    car.wait(8)
+    heard, handle = [], car.components[2].handle
+    monkeypatch.setattr(car.components[2], "handle", lambda item, now: heard.append(item) or handle(item, now))
+    for service in services:
+        service.load = 1.2
+    car.wait(6)
+    assert car.cpu("app-90") > 1200 > car.cpu("app-10")
+    assert sum(isinstance(one, ContainerMetrics) and bool(one.containers) for one in heard) <= 7
+
+
 @pytest.mark.parametrize(
     ("shares", "waiting_percent", "is_short"),
-    [(1024, 5, False), (1024, 20, True), (4096, 20, False), (4096, 60, True)],
+    [(1024, 5, False), (1024, 20, True), (4096, 60, False), (2, 60, False)],
 )
 def test_only_waiting_that_could_raise_the_weight_is_sampled_fast(shares, waiting_percent, is_short):
     use = ContainerUse(

@@ -11,5 +11,5 @@ def test_a_refusal_of_cpu_is_listed_for_a_minute():
         refusals.add(REFUSAL | {"limit": limit}, None, 0, 1)
     for _ in range(2):
         refusals.expire(now := refusals.due_at)
-        seen.append((now, refusals.all, refusals.has("a", "cpu_limit"), [one.limit for one in refusals.earlier]))
-    assert seen == [(10, (), False, ["cpu_limit"]), (60, (), False, [])]
+        seen.append((now, refusals.all, [one.limit for one in refusals.earlier]))
+    assert seen == [(10, (), ["cpu_limit"]), (60, (), [])]

@@ -1,7 +1,8 @@
 """Which containers are sampled ten times a second: those that have just become short, or just got more. Pure.
 
 A shortage that only goes on shows well enough in the regular samples. While the watcher follows a CPU limit, the
-chain decides only the weight. The only shortage that counts then is the waiting for a processor.
+chain decides only the weight. The only shortage that counts then is the waiting for a processor, until the
+container has its weight. Each sample passes through all components, which would compete with the service itself.
 """
 
 import math
@@ -9,7 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.measurement.signs import DEFAULT_SIGNS, least_waiting_percent
+from components.common.measurement.signs import DEFAULT_SIGNS
+from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse
 
 CPU_LONGEST_S: Final = 1.0
@@ -75,8 +77,13 @@ class FastPeriods:
 def cpu_is_short(use: ContainerUse, *, is_followed: bool = False) -> bool:
     """Whether a sample shows that the container may get too little CPU."""
     if is_followed:
-        return (use.cpu_pressure_percent or 0) >= least_waiting_percent(use, DEFAULT_SIGNS.pressure_percent)
+        return (use.cpu_pressure_percent or 0) >= DEFAULT_SIGNS.pressure_percent and not has_set_weight(use)
     return any(DEFAULT_SIGNS.cpu_in(use))
+
+
+def has_set_weight(use: ContainerUse) -> bool:
+    """Whether a container has a CPU weight other than the default: raised for a service, or lowered for a job."""
+    return not CPU_SHARES.same(use.limits.cpu_shares or use.default_shares, use.default_shares)
 
 
 def memory_is_short(use: ContainerUse) -> bool:

@@ -27,6 +27,7 @@ from components.node_agent.observing.fast_sampling import (
     SHORTAGE_OVER_S,
     FastPeriods,
     cpu_is_short,
+    has_set_weight,
     memory_is_short,
 )
 from components.node_agent.observing.observe import Observation, Observer
@@ -140,6 +141,8 @@ class Sampler:
         """The watcher's highest readings of memory since the last regular sample, MiB by workload."""
         self._memory: dict[str, _Memory] = {}
         self._limits: dict[str, Limits] = {}
+        self._weighted: set[str] = set()
+        """The containers whose CPU weight was not the default in the last regular sample."""
         self._for_cpu = FastPeriods(CPU_LONGEST_S, lambda key: self.follows_cpu(key))  # noqa: PLW0108 - set later
         self._for_memory = FastPeriods(MEMORY_LONGEST_S)
         self._check_at = self._sample_at = 0.0
@@ -177,9 +180,10 @@ class Sampler:
         """Keep the highest CPU usages for the next regular sample, in millicores by container id."""
         self._cpu_peaks |= {key: max(peak, self._cpu_peaks.get(key, 0)) for key, peak in peaks.items()}
 
-    def on_cpu_shortage(self, container_id: str, now: Instant) -> list[Output]:
-        """The watcher has raised a CPU limit, or could not. Fast samples show whether more is needed."""
-        self._for_cpu.restart(container_id, now.monotonic)
+    def on_cpu_raise(self, container_id: str, now: Instant) -> list[Output]:
+        """The watcher has raised a CPU limit. Fast samples show whether the container also needs more weight."""
+        if container_id not in self._weighted:
+            self._for_cpu.note_shortage(container_id, now.monotonic)
         return self._begin_between(now)
 
     def _peaks_between(self, highest: Mapping[str, int], uses: Iterable[ContainerUse]) -> list[Output]:
@@ -216,6 +220,7 @@ class Sampler:
         if self._all_sleep:
             self._check_at = now.monotonic + ASLEEP_CHECK_S
         self.learn(still, now)
+        self._weighted = {use.runtime_id for use in chain.from_iterable(batches) if has_set_weight(use)}
         self._track(chain.from_iterable(batches), now.monotonic)
         metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
         peaks = self._peaks_between(highest, chain.from_iterable(batches))
@@ -244,7 +249,8 @@ class Sampler:
         for periods, name in ((self._for_cpu, "cpu_limit"), (self._for_memory, "memory_limit")):
             periods.expire(now.monotonic)
             for key, limits in self._limits.items():
-                if (getattr(limits, name) or 0) > (getattr(before.get(key, limits), name) or math.inf):
+                is_raised = (getattr(limits, name) or 0) > (getattr(before.get(key, limits), name) or math.inf)
+                if is_raised and not (periods is self._for_cpu and self.follows_cpu(key)):
                     periods.note_raise(key, now.monotonic)
 
     # Between two regular samples.

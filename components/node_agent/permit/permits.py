@@ -23,7 +23,6 @@ from components.node_agent.permit.store import PermitStore
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherProposed, WatcherRefused
 from components.node_agent.permit.validity import Validity
 from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
-from components.node_agent.watcher.plan import CPU
 from components.node_agent.work import Poller, explain
 from schemas.instant import REFUSALS_MAX, InstantChange, Permit, PermitStatus
 from schemas.metrics import ContainerUse
@@ -109,8 +108,8 @@ class Permits:
         return container_id in self._moved and not self.problem
 
     def follows_cpu(self, container_id: str) -> bool:
-        """Whether the watcher alone moves a CPU limit. After a refusal, the chain may have to find capacity."""
-        return container_id in self._followed and not (self.problem or self._refusals.has(container_id, CPU))
+        """Whether the watcher alone moves a container's CPU limit."""
+        return container_id in self._followed and not self.problem
 
     def on_permit(self, permit: Permit, now: Instant) -> list[Output]:
         """Accept a permit for this boot of the agent, unless it is older than a valid one."""
@@ -239,7 +238,9 @@ class Permits:
         self._installed, self._install_problem = (permit, planned), None
         self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
         self._followed = {
-            one.runtime_id for one in planned.watched if one.cpu and not one.cpu.job and one.most.cpu_limit
+            one.runtime_id
+            for one in planned.watched
+            if one.cpu and (one.cpu.most_borrowed if one.cpu.job else one.most.cpu_limit)
         }
         withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
         # An earlier agent may have died between a raise and its protection.

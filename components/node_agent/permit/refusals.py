@@ -39,10 +39,6 @@ class RecentRefusals:
         """The refusals of CPU that have lately left `all`."""
         return tuple(refusal for _, refusal in self._earlier.values())
 
-    def has(self, container_id: str, name: str) -> bool:
-        """Whether the watcher has lately refused to raise this limit."""
-        return (container_id, name) in self._kept
-
     def add(self, refusal: Refusal, permit: Permit | None, now: float, epoch_ms: int) -> None:
         """Keep a refusal. Each was published at once, so the oldest can make room for it."""
         key = (refusal["runtime_id"], refusal["limit"])

@@ -129,7 +129,8 @@ class Watcher:
                 yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
         if one.follows_cpu and now >= one.due_at[CPU]:
             yield from self._cpu.look_at(one, now)
-            if CPU in one.member["most"] and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
+            may_rise = CPU in one.member["most"] or "most_borrowed" in one.member
+            if may_rise and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
                 self.cpu_peaks[one.key] = max(peak, self.cpu_peaks.get(one.key, 0))
 
     # The brakes.
