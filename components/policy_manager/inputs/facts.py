@@ -271,6 +271,17 @@ class Facts:
         return self.usage.cpu.saturated and self.cpu_use(0) is not None
 
     @property
+    def watcher_follows(self) -> bool:
+        """Whether the next CPU raise is left to the watcher.
+
+        It is not if the watcher has refused it. A late application also does not wait for a watcher that ignores
+        its start, or that has left it saturated at one limit for a second.
+        """
+        is_young = self.now - self.running_since < tuning.STARTUP_WORK_S
+        is_stuck = is_young or (self.saturated and self.cpu_use(tuning.MEAN_S) is not None)
+        return self.node_moves_cpu and not (self.refusal(CPU_LIMIT) or (self.episode.symptom and is_stuck))
+
+    @property
     def cpu_short(self) -> bool:
         """Whether the newest samples show a CPU shortage.
 

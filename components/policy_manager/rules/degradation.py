@@ -9,9 +9,7 @@ whenever that holds its container back.
 3. The maximum stays open while the service keeps a raise, so that it is late once and not twice. It closes if the
    service is in time while it is still saturated. With `raise_on = "throttling"` or with preallocation, it is
    always open. That of a job is open only during its episode.
-4. While the node has confirmed an open maximum and has refused nothing, a service that uses up its limit is the
-   node's business. Its episode gets one action for the limit, if its own metric is late, and one for the weight.
-   A start, or bursts that leave most of the limit unused, get an action for each event.
+4. While the node follows, an episode needs one action for the limit and one for the weight.
 5. Raises that have clearly not helped are taken back, and the maximum closes. `verdict.py` has that rule.
 """
 
@@ -185,7 +183,10 @@ def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
 
 
 def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
-    """Whether the CPU limit has moved since the event, or the shortage is the node's business (rule 4)."""
+    """Whether the watcher has moved the CPU limit since the event, or is about to (rule 4).
+
+    It follows a service that uses up its quotas. It ignores a start and short bursts.
+    """
     limit, sampled = facts.limits[CPU_LIMIT], event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
         return True
@@ -193,7 +194,7 @@ def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     has_action = is_moving and any(CPU_LIMIT in step.target for step in facts.episode.steps)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
     saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
-    can_rise = not facts.refusal(CPU_LIMIT) and limit < _most(facts, CPU_LIMIT).limit
+    can_rise = facts.watcher_follows and limit < _most(facts, CPU_LIMIT).limit
     return (_is_by_kernel(event) or has_action) and saturated and can_rise and not facts.starting
 
 
