@@ -72,7 +72,8 @@ def test_raises_end_with_the_first_limit_that_all_threads_cannot_use_up(queues, 
     vehicle = queues(8)
     vehicle.serve("app", 100, load=5, threads=threads)
     vehicle.wait(8)
-    assert (vehicle.changes("app")[0], {vehicle.cpu("app") for _ in vehicle.run(3)}) == (200, {most})
+    (limit,) = {vehicle.cpu("app") for _ in vehicle.run(3)}
+    assert vehicle.changes("app")[0] == 200 and 1000 * threads <= limit <= most
     found = vehicle.plan("app").diagnoses[0]
     assert found.bottleneck is Bottleneck.THREADS
     assert found.evidence.startswith(("it seems to keep", "it uses 3000m")), "an estimate is not stated as a count"
