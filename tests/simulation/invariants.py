@@ -193,7 +193,7 @@ class Monitor:
             self._nothing_is_dropped(key, old, new, item, same_intention=same)
         self._reconcile_has_own_id(key, old, new)
         if (old.confirmed_generation if old else -1) != new.generation == new.confirmed_generation:
-            by = (item.boot_id, item.seq) if isinstance(item, ActualReport) else new.stamp
+            by = (item.boot_id, item.seq) if isinstance(item, ActualReport | StatusReply) else new.stamp
             # An instant change, and the end of any raise at a restart, are confirmed without a write.
             is_for_new_run = new.instant and new.confirmed_start != new.start
             is_instant = new.generation != before and any((new.unrecorded, old and old.instant, is_for_new_run))
