@@ -2,6 +2,7 @@
 
 from random import Random
 
+from components.common.labels.merging import thresholds_for
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace
 from schemas.scaling import ScalingAction
@@ -12,12 +13,13 @@ POD = CpuPlace(path="/pod", shares=(USUAL,))
 BUSY = 3000
 
 
-def yields(job, others, are_services):
+def yields(job, others, watched):
     """Each container is its limits and its place. All of them are at the top, or in one pod of usual weight.
 
-    The job must yield to each container that has a CPU limit. A service counts even without one.
+    The job must yield to each container that has a CPU limit. One that is watched counts even without one.
     """
-    (limits, place), promised = job, [one for one in others if one[0] and (are_services or one[0].cpu_limit)]
+    limits, place = job
+    promised = [one for name, one in others.items() if one[0] and (name in watched or one[0].cpu_limit)]
     first = (its.cpu_shares > LOWEST if there.path == place.path else there == POD for its, there in promised)
     return limits is not None and limits.cpu_shares == LOWEST and all(first)
 
@@ -64,14 +66,17 @@ class Background:
         self._system.requester.ask(ScalingAction(action_id=action_id, node=node, workload_id=JOB, target=target))
 
     def _yields(self, job, others):
-        return yields(job, others, are_services=self._system.policies.preallocates or self._system.peaks.plays)
+        watched = {name for name in others if thresholds_for(self._system.settings, name, None) is not None}
+        return yields(job, others, watched)
 
     def unbacked(self, ledger):
         """Those whose limit is not allocated whole, though what was reported does not show that they yield."""
         records = ledger.workloads.data.values()
         for job in (one for one in records if one.borrows_above is not None):
             others = (one for one in records if one.node == job.node and one.running and one.name not in self.jobs)
-            seen = self._yields((job.actual, job.cpu_place), [(one.actual, one.cpu_place) for one in others])
+            seen = self._yields(
+                (job.actual, job.cpu_place), {one.name: (one.actual, one.cpu_place) for one in others}
+            )
             if not (job.name in self.jobs and seen):
                 yield f"{job.key} borrows with {job.actual} at {job.cpu_place}"
 
@@ -84,6 +89,6 @@ class Background:
                 job
                 and record
                 and record.desired_limits.cpu_shares != USUAL
-                and self._yields(job, running.values()) != (record.borrows_above is not None)
+                and self._yields(job, running) != (record.borrows_above is not None)
             ):
                 yield f"2: {node}/{JOB} is {job}, and borrows above {record.borrows_above}: {record.not_borrowing}"
