@@ -249,10 +249,14 @@ def why_no_capacity(
     rows = [*work.ledger.active_rows(record.key), trial]
     maximum = work.policy(record).max
     kept, before = _kept_for_others(work, record), work.shares(record.node).get(record.name, Share())
+    # The CPU of a stopped container yields to the running ones, so it must not keep memory from its next start.
+    is_only_held = not record.running and work.policy(record).reclaim and wanted.by_name.keys() == {"memory_limit"}
     for part, outside in parts_for(record, node, partial(work.ledger.workloads_of, record.node)):
         room = work.capacity(part, outside)
         shares = work.shares(record.node, {**outside, record.name: share(counted, rows)})
         lacks = shortfall(shares, record.name, before, (room.grantable + freed).less(kept))
+        if is_only_held:
+            lacks = lacks.model_copy(update={"cpu": 0})
         room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
         if refusal := why_refused(room, work.allocated(record), allocated(counted, rows), lacks, maximum, wanted):
             return refusal
