@@ -4,9 +4,12 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from schemas.enums import EventOutcome
 from schemas.limits import Amount
+from schemas.performance import PerfOutcome
 from tests.integration.marks import both_ways
 from tests.integration.queues import QueueVehicle
+from tests.integration.vehicle import NODE
 
 pytestmark = both_ways
 SERVICE = {"class": "service"}
@@ -71,6 +74,58 @@ def test_a_job_that_was_raised_to_its_maximum_before_it_borrowed_returns_that_wh
     car.wait(5)
     car.enter(None)
     car.until(lambda: car.cpu("job") < 400, 3)
+
+
+@pytest.mark.parametrize("steps_apart", [0, 1, 3])
+def test_services_that_grow_together_beside_a_preallocation_are_raised_once_and_in_time(make, steps_apart):
+    car = make()
+    car.add("idle", 100, 900, preallocate="memory", memory_max="4600Mi")
+    for name in "abc":
+        car.add(name, 100, 900, **SERVICE)
+    car.needs.clear()
+    car.wait(8)
+    assert car.memory("idle") == 4600
+    for step in range(220):
+        for place, name in enumerate("abc"):
+            used = min(1150, 560 + 3 * max(0, step - place * steps_apart))
+            car.runtime.set_usage(name, Amount(memory=used))
+            assert used < car.memory(name), car.history()
+        car.wait(0.1)
+    assert not [one for one in car.all(PerfOutcome) if one.outcome is EventOutcome.REJECTED], car.history()
+    assert car.instant or [car.changes(name, "memory_limit") for name in "abc"] == [[1800]] * 3
+
+
+def test_a_memory_raise_that_found_no_room_comes_when_there_is_some(make):
+    car = make()
+    car.add("web", 100, 900, **SERVICE)
+    car.add("big", 100, 6470)
+    car.needs.clear()
+    for used in range(600, 861, 10):
+        car.runtime.set_usage("web", Amount(memory=used))
+        car.wait(0.2)
+    assert car.memory("web") < 910
+    car.runtime.remove("big")
+    car.changed()
+    for used in range(861, 895):
+        car.runtime.set_usage("web", Amount(memory=used))
+        car.wait(0.1)
+    assert car.memory("web") >= 1800, car.history()
+
+
+def test_a_killed_container_gets_more_memory_although_the_cpu_limits_exceed_its_node(make):
+    car = make()
+    for name in "ab":
+        car.add(name, 1000)
+    car.add("web", 300, 256, **SERVICE)
+    car.needs.clear()
+    car.wait(3)
+    car.runtime.oom_kill("web")
+    car.changed()
+    car.wait(5)
+    assert car.retained[f"resources/state/{NODE}/web"].desired.memory_limit == 512, car.history()
+    car.runtime.restart("web")
+    car.changed()
+    car.until(lambda: car.memory("web") == 512, 2)
 
 
 def test_a_cpu_raise_goes_at_least_to_the_minimum(make):

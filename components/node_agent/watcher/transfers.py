@@ -39,6 +39,19 @@ class Taking:
                 found[key] = Holder(member, limit, floor, self._keeps(key) or limit, lowest)
         return found
 
+    def awaits_preallocation(self) -> bool:
+        """Whether an action is changing preallocated memory, or has done so since the last plan.
+
+        That container can give again in a moment. Until then, nobody else gives, and nobody is refused.
+        """
+        members = self.budget.members.items() if self.budget.name == MEMORY else ()
+        return any(
+            self._pool.floor(self._state, key, MEMORY, self._now) != member["least"].get(MEMORY)
+            for key, member in members
+            if "proposes" in (own := range_of(member, MEMORY)) and "returns_by_action" not in own
+            if self.budget.allocated[key] <= own.get("rest", 0) and MEMORY not in member["owed"]
+        )
+
     def take(self, taker: str | None, more: int, offers: Iterable[Offer], gainer: str | None = None) -> None:
         """Lower neighbours until `more` is free for `taker`. Nobody gives if all together cannot help it."""
         offers = list(offers)
@@ -243,6 +256,8 @@ def serve(pool: Pool, key: str, name: str, need: int, keeps: Keeps, now: float) 
         rank = FLOOR_RANK if room.is_below_floor(member, name) else member["priority"]
         taking = Taking(pool, state, pool.within_host(budget, need - before), keeps, now)
         if taking.budget.attainable(key) < need:
+            if taking.awaits_preallocation():
+                return []
             taking.take(key, need - before, room.offers(name, taking.holders(key, rank), rank))
         after = min(need, max(before, before + taking.budget.free(key)))
         if after < need:
@@ -265,7 +280,7 @@ def make_room(
         # With half the host's margin, the jitter of its usage does not take back what was just given.
         budget = pool.within_host(pool.planned(state, name, None, now), 0, margin_share=0.5)
         taking = Taking(pool, state, budget.having(room.ended_loans(budget)), keeps, now)
-        if taking.budget.free(None) < 0:
+        if taking.budget.free(None) < 0 and not taking.awaits_preallocation():
             holders = taking.holders(None, BASELINE_RANK)
             if name == CPU:
                 taking.take(None, 0, room.offers(name, room.at_ease(holders), BASELINE_RANK, in_use=False), gainer)

@@ -10,7 +10,7 @@ from components.common.settings import MonitoringSettings
 from components.policy_manager.handlers import dependencies, standing
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import WEIGHT
+from components.policy_manager.inputs.record import MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.demands import demand_of, loans_of
 from components.policy_manager.output.diagnosis import Survey, diagnose
@@ -76,7 +76,10 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
 
 
 def _note_answers(plan: Plan, work: Work) -> None:
-    """Follow what the node is asked. Its answer ends an event's need, and the next event asks again."""
+    """Follow what the node is asked. Its answer ends an event's need, and the next event asks again.
+
+    A need for memory that only an action can meet stays, because the next event may be the report of a kill.
+    """
     workload, facts, record = plan.workload, plan.facts, plan.facts.record
     workload.asked_at = (workload.asked_at or work.at) if plan.awaits_node or (plan.asks and plan.moves) else None
     if plan.awaits_node and record.pending_event_id:
@@ -84,7 +87,8 @@ def _note_answers(plan: Plan, work: Work) -> None:
     for name in plan.denied:
         if refusal := facts.refusal(name):
             workload.obstacles[name] = refusal
-        if facts.need(name):
+        stays = name == MEMORY_LIMIT and not (facts.node_moves_memory or plan.dry_run)
+        if facts.need(name) and not stays:
             part = plan.moves[name].limit if name in plan.moves and not plan.dry_run else 0
             record = record.with_marks(**{name: replace(facts.mark(name), need=part)})
     denied = (facts.episode.denied - {name for name in plan.moves if facts.need(name)}) | plan.denied

@@ -114,7 +114,8 @@ def _owed(state: State, node: Node, plans: Sequence[Plan], at: float) -> dict[st
             targets.append(Limits.model_validate(one.reported.desired).only(lasting))
         if any(_is_owed(one, it, is_asked=is_asked) for it in one.actions.values()):
             targets.append(Limits.model_validate({name: it for name in ROOMS if (it := one.raises(name))}))
-        if one.fills_memory_at is not None and one.runs:
+        sampled = one.sample.limits.memory_limit if one.sample else None
+        if one.fills_memory_at is not None and one.runs and sampled == one.limits(at).get(MEMORY_LIMIT):
             targets.append(Limits(memory_limit=next_memory_raise(state.facts(one, at))))
         if not (target := reduce(Limits.merged, targets, Limits()).only(ROOMS)).empty:
             owed[one.name] = target

@@ -123,7 +123,7 @@ def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, no
     node = state.nodes[workload.node]
     if reaches_limit_soon(sample.usage.memory, grown, span_s, limit) and not node.moves_memory(workload):
         workload.fills_memory_at = now
-    elif last_at is not None and now - last_at >= SETTLED_S:
+    elif last_at is not None and (now - last_at >= SETTLED_S or limit != before.limits.memory_limit):
         workload.fills_memory_at = None
     if (last_at is None) != (workload.fills_memory_at is None):
         state.mark_changed(workload)

@@ -1,7 +1,7 @@
 """Who gives when a limit does not fit, for all but a CPU limit that holds its container back. Pure.
 
-1. Unused raises go first, the largest first. For a baseline or a floor, preallocation goes before those, in the
-   reverse order in which it was handed out.
+1. Unused raises go first, the largest first. For memory, a baseline or a floor, preallocation goes before
+   those, in the reverse order in which it was handed out.
 2. Then lenders give the unused part of their baselines, to the same or a higher priority.
 3. For a baseline, a floor or a manual action, CPU that is in use follows, from the lowest rank up. Memory that is
    in use is never taken.
@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.law.budget import STEP, Budget, rounded_down, rounded_up
-from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
+from components.node_agent.watcher.plan import CPU, MEMORY, WORTH, Member, range_of
 from schemas.proposals import BASELINE_RANK, NeedKind
 from schemas.room import SET_PREFIX
 
@@ -73,7 +73,7 @@ def turn(member: Member) -> tuple[int, str]:
 def offers(name: str, holders: Mapping[str, Holder], rank: int, *, in_use: bool = True) -> Iterator[Offer]:
     """Who gives to a container of this rank, in order. Without `in_use`, rule 3 is left out."""
     by_rank = sorted(holders.items(), key=lambda one: (one[1].member["priority"], _is_service(one[1].member)))
-    if rank >= BASELINE_RANK:
+    if rank >= BASELINE_RANK or name == MEMORY:
         resting = (one for one in holders.items() if is_preallocated(one[1], name))
         for key, one in sorted(resting, key=lambda one: turn(one[1].member), reverse=True):
             yield key, one.unused_above
