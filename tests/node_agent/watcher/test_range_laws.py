@@ -51,13 +51,11 @@ def test_the_largest_unused_raise_goes_first_and_lenders_follow():
     assert givers(room.offers(MEMORY, holders, 50), holders) == [("large", 100), ("small", 250), ("lender", 40)]
 
 
-@pytest.mark.parametrize(
-    ("rank", "order"), [(100, ["raised", "high", "low"]), (BASELINE_RANK, ["low", "high", "raised"])]
-)
-def test_preallocation_goes_first_for_a_baseline_and_the_last_to_get_it_gives_first(rank, order):
+@pytest.mark.parametrize("rank", [100, BASELINE_RANK])
+def test_preallocated_memory_goes_first_and_the_last_to_get_it_gives_first(rank):
     holders = holder("raised", 900, 50) | holder("high", 400, 50, own={"rest": 400}, priority=90)
     holders |= holder("low", 200, 50, own={"rest": 200})
-    assert [key for key, _ in givers(room.offers(MEMORY, holders, rank), holders)] == order
+    assert [key for key, _ in givers(room.offers(MEMORY, holders, rank), holders)] == ["low", "high", "raised"]
 
 
 @pytest.mark.parametrize(
