@@ -35,6 +35,7 @@ from components.node_agent.podman.api.images import (
     image_from,
     needs_image,
     sort_out,
+    unwritten,
     written_in,
 )
 from components.node_agent.podman.api.rest import PodmanRest
@@ -235,7 +236,7 @@ class Catalog:
         """By id. An image never changes."""
         self._complete = False
         self._watchers = 0
-        self._lock = threading.Lock()
+        self._lock, self._reading_image = threading.Lock(), threading.Lock()
 
     @property
     def complete(self) -> bool:
@@ -301,7 +302,7 @@ class Catalog:
 
     def _learn_images(self, containers: Sequence[Container]) -> None:
         """Podman's list has the labels of the images too. Until an image is known, no label grants anything."""
-        wanted = {one.image_id for one in containers if needs_image(one.labels) and not self.inspected(one)}
+        wanted = {one.image_id for one in containers if needs_image(one.labels)}
         try:
             for image_id in sorted(wanted - self._images.keys())[:INSPECTIONS_MAX]:
                 self._image(image_id)
@@ -309,8 +310,10 @@ class Catalog:
             _log.warning("cannot inspect an image: %s", error)
 
     def _image(self, image_id: str) -> Image:
-        if (image := self._images.get(image_id)) is None:
-            image = self._read_image(image_id)
+        if (image := self._images.get(image_id)) is not None:
+            return image
+        with self._reading_image:  # several threads see a new container at once, and each reading delays its watch
+            image = self._images.get(image_id) or self._read_image(image_id)
             if image is not UNKNOWN_IMAGE:
                 with self._lock:
                     self._images[image_id] = image
@@ -335,7 +338,9 @@ class Catalog:
         annotations = config.get("Annotations") or {}
         if not needs_image(container.labels, annotations):
             return container
-        image, written = self._image(container.image_id), written_in(config.get("CreateCommand") or ())
+        written = written_in(config.get("CreateCommand") or ())
+        is_all_written = not needs_image(unwritten(container.labels, written), unwritten(annotations, written))
+        image = NO_IMAGE if is_all_written else self._image(container.image_id)
         if container.pod and sort_out(container.labels, image.labels, written).ignored:
             with suppress(UnknownContainerError):  # `podman kube play` leaves no command, but labels the pod too
                 of_pod = self._rest.pod(container.pod).get("Labels") or {}

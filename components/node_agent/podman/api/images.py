@@ -48,6 +48,11 @@ def written_in(command: Sequence[str]) -> set[str]:
     return {word.removeprefix(option) for word in command for option in _OPTIONS}
 
 
+def unwritten(entries: Mapping[str, str], written: Collection[str]) -> dict[str, str]:
+    """The entries that are not in the command that created the container, and so may come from its image."""
+    return {key: value for key, value in entries.items() if f"{key}={value}" not in written}
+
+
 def sort_out(
     entries: Mapping[str, str], of_image: Mapping[str, str] | None, written: Collection[str] = ()
 ) -> Sorted:

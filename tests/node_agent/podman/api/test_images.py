@@ -3,6 +3,7 @@
 import json
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -121,6 +122,31 @@ def test_the_owner_may_repeat_one_label_of_the_image_without_accepting_the_other
 
     assert labelled_policy(found) == SERVICE
     assert "piriscale.class" not in found.ignored_labels
+
+
+@pytest.fixture
+def image_reads(rest, monkeypatch):
+    reads, read = [], rest.image
+    monkeypatch.setattr(rest, "image", lambda name: reads.append(name) or time.sleep(0.3) or read(name))
+    return reads
+
+
+def test_a_new_container_whose_command_has_all_its_labels_does_not_wait_for_its_image(podman, rest, image_reads):
+    """Its memory is not watched until the inspection has ended."""
+    podman.command("create", "--network=none", "--name=plain", "--label=piriscale.class=service", IMAGE, *SLEEP)
+
+    assert labelled_policy(Catalog(rest).inspect("plain")) == SERVICE
+    assert image_reads == []
+
+
+def test_threads_that_see_a_new_container_at_once_read_its_image_once(podman, rest, image_reads):
+    podman.command("create", "--network=none", "--name=seen-thrice", VENDOR)
+
+    with ThreadPoolExecutor(3) as threads:
+        found = list(threads.map(Catalog(rest).inspect, ["seen-thrice"] * 3))
+
+    assert [labelled_policy(one) for one in found] == [None] * 3
+    assert len(image_reads) == 1
 
 
 def test_another_value_than_the_images_counts_without_any_command(podman, rest):
