@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.fixtures import shortages
 from tests.vm.guest.board.deployments import command_line
-from tests.vm.guest.board.stage import HEALTH, IMAGE, SERVICE
+from tests.vm.guest.board.stage import HEALTH, IMAGE, PERMIT_STATUS, SERVICE
 from tests.vm.guest.board.system import CGROUPS, run, until
 
 GROW = "busybox tail /dev/zero"
@@ -49,6 +49,7 @@ def _kills(stage, name):
 
 
 def _fill(stage, program):
+    until(lambda: stage.last(PERMIT_STATUS), "the node has a permit")  # this may be the first scene after its boot
     name = stage.main_process("fills", 64, program)
     time.sleep(15)
     return {"printed": run("podman", "logs", name), "limit": _memory_mib(name)}
