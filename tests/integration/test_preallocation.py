@@ -325,6 +325,23 @@ def test_members_of_a_pod_stay_below_its_limit_together(make):
     assert "its pod" in car.plan("b").not_preallocated
 
 
+def test_a_need_that_its_pod_refuses_keeps_no_free_memory_from_a_preallocation(make):
+    car = make(policy=[{"workload": "short", "class": "service", "instant": False, "memory_percent": 80}])
+    read, pod = car.runtime.read, Parent(id="/pod", limits=Limits(memory_limit=512))
+    car.runtime.read = lambda one: (
+        replace(read(one), groups=(pod,)) if one.name in ("short", "mate") else read(one)
+    )
+    for name, memory in (("short", 256), ("mate", 256), ("big", MEMORY - 768)):
+        add(car, name, 100, memory)
+    add(car, "web", 100, 256, preallocate="memory")
+    use(car, "short", 230)
+    car.wait(10)
+    assert (car.memory("short"), car.memory("web")) == (256, 256), car.history()
+    car.runtime.remove("big")
+    car.changed()
+    car.until(lambda: car.memory("web") == 1024, 8)
+
+
 def test_a_mode_bounds_it_and_a_pause_hands_out_nothing(car):
     car.enter("hot")
     car.wait(1)

@@ -92,13 +92,16 @@ class RangeControl:
         own = range_of(one.member, name)
         if self._pool.proposals.purpose(one.key, name) in (Purpose.NEED, Purpose.ROOM):
             return
-        if not one.member.get("observed"):
-            self._asked_at[name] = now
-        if name == CPU and not is_below_floor(one.member, name):
+        is_floor = is_below_floor(one.member, name)
+        if name == CPU and not is_floor:
             yield from self._cpu.serve(one, own["need"], own.get("need_kind"), now)
-            return
-        changes = transfers.serve(self._pool, one.key, name, own["need"], self._keeps_at(name, now), now)
-        yield from self._reports(changes, one.key, now)
+        else:
+            changes = transfers.serve(self._pool, one.key, name, own["need"], self._keeps_at(name, now), now)
+            yield from self._reports(changes, one.key, now)
+        # A need for memory stays after a pod's limit has refused it. It must not keep free memory from others.
+        is_in_vain = name == MEMORY and not (is_floor or self._pool.proposals.is_urgent(one.key, name))
+        if not (one.member.get("observed") or is_in_vain):
+            self._asked_at[name] = now
 
     def _make_room(self, name: str, now: float) -> Iterator[Report]:
         pool, keeps = self._pool, self._keeps_at(name, now)
