@@ -60,8 +60,8 @@ def test_500_seeds_are_judged_truly():
     "seeds", [len(KILLS), pytest.param(100, marks=[pytest.mark.extended, pytest.mark.timeout(900)])]
 )
 def test_an_oom_kill_is_always_named_first(seeds):
-    """In seed 73, the memory raise of the killed container is refused, because its node has no CPU left."""
-    judged = {seed: judge(seed, KILLS) for seed in {*range(seeds), 73}}
+    """In seed 25, a queue drains after the raise of its weight. In seed 73, the node has no CPU left."""
+    judged = {seed: judge(seed, KILLS) for seed in {*range(seeds), 25, 73}}
     assert {seed: text for seed, (counts, text) in judged.items() if not counts["named"]} == {}
 
 

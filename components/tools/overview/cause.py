@@ -86,8 +86,10 @@ def cause_of(episode: Episode) -> Cause:
     """Rank what was diagnosed and measured in an episode."""
     decisive = _decisive(episode)
     if episode.killed:
-        longest_first = sorted(episode.findings.values(), key=lambda one: -one.late_ms)
-        others = (*decisive, *(one for finding in longest_first for one in finding.diagnoses))
+        # What was diagnosed after a raise may only describe how its queue drained.
+        findings = episode.findings
+        ranked = sorted(findings, key=lambda one: (one is not episode.raised_for, -findings[one].late_ms))
+        others = (*decisive, *(one for bottleneck in ranked for one in findings[bottleneck].diagnoses))
         leak = _fatal_leak(episode)
         diagnoses, beside = _with_kill_first(episode, decisive), next(filter(_is_about_cpu, others), None)
         kind = _kind_of_kill(episode, leak)
