@@ -55,7 +55,8 @@ def test_a_repeated_action_gets_the_final_status_that_it_had(stored, action_id, 
     driver.deliver_json("scaling/action", action_id=action_id, node=NODE, workload_id="manual", target=target)
     then = by_key(stored.answers["history"]["actions"], "action_id")[action_id]
     assert then["outcome"] == {"by-hand": "COMPLETED", "too-much": "REJECTED"}[action_id]
-    assert losses(without(then, "at_ms", "before", "id"), plain(driver.only(ScalingStatus))) == []
+    stamp = ("id", "ts", "source")  # each sending gets a new one
+    assert losses(without(then, "at_ms", "before", *stamp), plain(driver.only(ScalingStatus))) == []
 
 
 @since("0.0.0")
