@@ -249,7 +249,7 @@ def why_no_capacity(
     rows = [*work.ledger.active_rows(record.key), trial]
     maximum = work.policy(record).max
     kept, before = _kept_for_others(work, record), work.shares(record.node).get(record.name, Share())
-    # The CPU of a stopped container yields to the running ones, so it must not keep memory from its next start.
+    # A stopped container takes its CPU at its next start anyway, so a lack of CPU must not refuse it more memory.
     is_only_held = not record.running and work.policy(record).reclaim and wanted.by_name.keys() == {"memory_limit"}
     for part, outside in parts_for(record, node, partial(work.ledger.workloads_of, record.node)):
         room = work.capacity(part, outside)
