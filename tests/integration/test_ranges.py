@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from schemas.enums import EventOutcome
+from schemas.instant import PermitRequest
 from schemas.limits import Amount
 from schemas.performance import PerfOutcome
 from tests.integration.marks import both_ways
@@ -93,6 +94,18 @@ def test_services_that_grow_together_beside_a_preallocation_are_raised_once_and_
         car.wait(0.1)
     assert not [one for one in car.all(PerfOutcome) if one.outcome is EventOutcome.REJECTED], car.history()
     assert car.instant or [car.changes(name, "memory_limit") for name in "abc"] == [[1800]] * 3
+
+
+def test_room_is_kept_for_fast_growth_only_until_its_raise(make):
+    car = make()
+    car.add("web", 100, 900, **SERVICE)
+    car.needs.clear()
+    car.wait(3)
+    for used in range(500, 1100, 15):
+        car.runtime.set_usage("web", Amount(memory=used))
+        car.wait(0.1)
+    owed = [one.owed["web"].memory_limit for _, one in car.said if isinstance(one, PermitRequest) and one.owed]
+    assert car.memory("web") == 1800 and set(owed) == (set() if car.instant else {1800})
 
 
 def test_a_memory_raise_that_found_no_room_comes_when_there_is_some(make):
