@@ -104,6 +104,7 @@ class Owed:
         is_late = self._on_throttling or now - application.bad_at[0] < LATE_S + application.sender.interval_s
         # Its last outage can outlast the other faults, and a service whose gate is shut needs an action.
         can_act = self._system.action_controller.alive
+        can_act = can_act and not self._has_open_manual_action()
         if not (is_late and can_act and now - application.held_at < HELD_S and self.has_room()):
             self._since = math.inf
             return now - self._owed_at > 3 + 2 * application.sender.gap_s
@@ -113,6 +114,13 @@ class Owed:
         if now - self._since > self._within_s:
             raise Violation(RAISED, f"{application.truth.id} has {limit}m, and no more for {self._within_s:g} s")
         return False
+
+    def _has_open_manual_action(self):
+        """PolicyManager sends no action meanwhile, because that would supersede one that waits for capacity."""
+        requester, application = self._system.requester, self._application
+        asked = (requester.asked[one] for one in requester.waiting if one in requester.asked)
+        names = (application.name, application.truth and application.truth.id)
+        return any(one.node == application.kernel.node and one.workload_id in names for one in asked)
 
     def has_room(self):
         """Whether nothing stands against a raise: the node, the maximum, drift, a hang, or a lasting pause."""

@@ -6,6 +6,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.ranges import preallocation_target, why_not_preallocated
+from schemas.limits import KINDS
 
 
 def mark_raises(facts: Facts) -> Record:
@@ -17,7 +18,7 @@ def mark_raises(facts: Facts) -> Record:
     for name, mark in facts.record.marks.items():
         if name in facts.limits and mark.limit > facts.baseline(name) and not why_not_preallocated(facts, name):
             is_over = facts.record.episode is None and facts.now - facts.record.raised_at >= tuning.SETTLED_S
-            is_at_rest = is_over and mark.limit <= preallocation_target(facts, name)
+            is_at_rest = is_over and not KINDS[name].exceeds(mark.limit, preallocation_target(facts, name))
             is_needed = mark.earned > facts.baseline(name) and not is_at_rest
             earned = mark.earned if is_needed else facts.baseline(name)
             if not mark.preallocated or earned != mark.earned:

@@ -62,6 +62,7 @@ def test_what_counts_as_preallocated(given, expected):
     case("it stays during the episode", 400, episode=episode()),
     case("it stays just after the raise", 400, raised_at=NOW - 1),
     case("it stays above the target", 900, cpu=cpu_at(900)),
+    case("it becomes preallocation within the kernel's rounding of the target", 200, cpu=cpu_at(804)),
 )
 def test_what_is_left_of_a_raise_beside_preallocation(given, expected):
     assert (
