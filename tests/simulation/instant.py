@@ -2,6 +2,7 @@
 
 from greenlet import getcurrent
 
+from schemas.capacity import is_whole_node
 from schemas.enums import SyncState
 from schemas.limits import ROOMS, Limits
 from tests.simulation import pods
@@ -104,10 +105,13 @@ class Instant:
 
         With `floors`, it must also leave the others what they are owed.
         """
+        reserved = self._system.settings.resource_manager.reserved.of(kernel.total)
 
         def held(truth, at_least=0):
             writes = (one.changes for one in kernel.writing if one.truth is truth and one is not but)
             most = max(at_least, *(one.number(name) or 0 for one in (truth.limits, *writes)))
+            if is_whole_node(most, *(ROOMS[name].room(one) for one in (kernel.total, reserved))):
+                return 0
             own = (one.borrowers.get(_name_in(one, truth), most) for one in self._permits.possible[kernel.node])
             return min([most, *own]) if name == "cpu_limit" else most
 
@@ -116,7 +120,6 @@ class Instant:
             for one in kernel.containers_by_name.values()
             if one.running and one is not raised and self._is_planned(one)
         }
-        reserved = self._system.settings.resource_manager.reserved.of(kernel.total)
         grantable = ROOMS[name].room(kernel.total.less(reserved))
         before, after = (
             pods.on_node(shares.items()) if name == "memory_limit" else sum(shares.values())

@@ -99,6 +99,7 @@ class Owners:
                 self._manual[*record.key, name].add(desired)  # adopted drift
         if old.managed and not record.managed and old.runtime_id == record.runtime_id:
             self.may_wish(truth, record.in_force)  # a release
+            self.may_wish(truth, truth.born_with.only(truth.instant))  # an instant change never is a baseline
 
     # The invariant.
 

@@ -121,6 +121,8 @@ def cap(facts: Facts, name: str) -> Part | None:
         return None
     found = min(parts, key=lambda part: part.limit)
     found = _safe(facts, name, found._replace(limit=max(found.limit, least.limit)))
+    if name == CPU_LIMIT and facts.borrows and found.limit > facts.baseline(name):
+        found = found._replace(cause=CauseType.LEND)  # under any other cause, the rest would need capacity
     return found if found.limit < limit and not KINDS[name].same(found.limit, limit) else None
 
 

@@ -75,6 +75,22 @@ def cpu_move(made):
         boost_until=NOW + 1,
     ),
     case("a mode comes before a need", (100, MODE), **ASKS, free_cpu=1000, policy=PARKED),
+    case(
+        "what a mode leaves of a loan is still a loan",
+        (700, LEND),
+        cpu=loan(1200),
+        yields=True,
+        may_borrow=True,
+        policy={"mode": "parked", "max": {"cpu": "700m"}},
+    ),
+    case(
+        "a mode lowers a borrower's own limit",
+        (100, MODE),
+        cpu=loan(900),
+        yields=True,
+        may_borrow=True,
+        policy=PARKED,
+    ),
     case("a protected container gets none", None, policy=PARKED, of_workload={"labels": OwnPolicy(enabled=False)}),
     case(
         "another sender's action ends first",

@@ -37,7 +37,7 @@ class Taking:
         self._short_at, self._full_at, self._needs = {}, {}, {one: deque() for one in node.service_actors}
         self._used = deque()
         self._taking_bursts = {one: set() for one in node.service_actors}
-        self._taken_at, self._overfull_since = {}, {}
+        self._taken_at, self._overfull_since, self._crowds_since = {}, {}, {}
         self._steady_usage = 0
 
     def look(self, now):
@@ -53,7 +53,7 @@ class Taking:
             if one.part.kind in ("unlabelled", "protected") and one.truth.limits != one.truth.born_with:
                 raise Violation(UNLABELLED, f"{one.name} has {one.truth.limits}")
             if one.part.kind == "protected":
-                self._must_be_protected(one)
+                self._must_be_protected(one, now)
             elif one.name == "steady":
                 self._must_keep_its_usage(one, now)
 
@@ -107,9 +107,13 @@ class Taking:
             raise Violation(AMOUNT, f"{text}, and has taken CPU that was in use: {self._node.service_actors}")
 
     def _yields_to_unlabelled(self, donor):
-        """A raise that stands on the usage of an unlabelled container ends when that usage returns."""
+        """A raise that stands on the usage of an unlabelled container ends when that usage returns.
+
+        A metric changes that only after the service has missed its threshold.
+        """
         busy = (one for one in self._node.actors if one.part.kind == "unlabelled" and one.part.program["load"])
-        return not outranks_unlabelled(donor) and any(busy)
+        was_in_time = donor.late_at == -math.inf and donor.part.priority <= USUAL_PRIORITY
+        return (was_in_time or not outranks_unlabelled(donor)) and any(busy)
 
     def _yields_to_protected(self, donor, had):
         """A raise shrinks to what the limit of a protected container and the services leave in their set."""
@@ -122,14 +126,17 @@ class Taking:
     def _sharing_a_set(self, actor):
         return [one for one in self._node.actors if actor.part.cpuset and one.part.cpuset == actor.part.cpuset]
 
-    def _must_be_protected(self, protected):
+    def _must_be_protected(self, protected, now):
         part = protected.part
         beside = [one for one in self._node.service_actors if one.shares_processors_with(protected)]
         for one in beside if part.shares > USUAL_SHARES else ():
             if one.truth.limits.cpu_shares > part.shares:
                 raise Violation(PROTECTED, f"{one.name} has {one.truth.limits}, beside {part.shares} shares")
         for one in (it for it in beside if it.is_raised and part.cpuset and it.part.cpuset == part.cpuset):
-            if one.limit + part.limit > 1000 * len(part.cpuset):
+            # If the node's answer is held up, an action is sent without it, and the watcher takes the excess back.
+            if one.limit + part.limit <= 1000 * len(part.cpuset):
+                self._crowds_since.pop(one, None)
+            elif now - self._crowds_since.setdefault(one, now) > SETTLED_S:
                 raise Violation(PROTECTED, f"{one} is pinned beside its {part.limit}m")
 
     def _must_keep_its_usage(self, steady, now):
