@@ -136,7 +136,7 @@ class Taking:
             # If the node's answer is held up, an action is sent without it, and the watcher takes the excess back.
             if one.limit + part.limit <= 1000 * len(part.cpuset):
                 self._crowds_since.pop(one, None)
-            elif now - self._crowds_since.setdefault(one, now) > SETTLED_S:
+            elif now - self._crowds_since.setdefault(one, now) > OVERFULL_S:
                 raise Violation(PROTECTED, f"{one} is pinned beside its {part.limit}m")
 
     def _must_keep_its_usage(self, steady, now):
