@@ -7,7 +7,7 @@ import pytest
 
 from components.node_agent.oom.kills import KILLED, OomDeaths
 from components.node_agent.oom.store import FILE_NAME, KillStore
-from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.containers import from_inspect
 from components.node_agent.runtime import CountedKills
 from schemas.limits import Amount
 from schemas.metrics import ContainerMetrics, ContainerUse

@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.containers import from_inspect
 from components.tools.cli.demo.private_podman import IMAGE
 from tests.node_agent.updater import wait_for
 

@@ -12,7 +12,7 @@ import pytest
 from components.node_agent.cgroup.paths import Levels
 from components.node_agent.cgroup.reading import RunReader
 from components.node_agent.errors import NotRunningError, RuntimeRefusedError
-from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.containers import from_inspect
 from components.node_agent.runtime import Container, Enforced
 from schemas.enums import Reason
 from schemas.limits import Limits

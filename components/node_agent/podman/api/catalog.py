@@ -7,16 +7,11 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
-from itertools import pairwise
 from typing import Any, Final, NamedTuple
-
-from pydantic import ValidationError
 
 from components.common.labels import own_policy
 from components.common.labels.scope import combine
 from components.common.pullpiri.labels import of_model
-from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.errors import (
     ContainerRuntimeError,
     RuntimeRefusedError,
@@ -24,7 +19,13 @@ from components.node_agent.errors import (
     RuntimeUnavailableError,
     UnknownContainerError,
 )
-from components.node_agent.heaps import program_of
+from components.node_agent.podman.api.containers import (
+    address_of,
+    exit_code_in,
+    from_inspect,
+    from_list,
+    network_mode_of,
+)
 from components.node_agent.podman.api.creation import FIRST_THAT_STORES, created_by_command
 from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.podman.api.devices import DeviceSetup
@@ -40,10 +41,9 @@ from components.node_agent.podman.api.images import (
 )
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.podman.api.ulimits import RunUlimits
-from components.node_agent.runtime import Container, ContainerState, workload_name
+from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy
-from schemas.limits import Limits
-from schemas.node import MODEL_LABEL, STATED_MAX
+from schemas.node import MODEL_LABEL
 
 _log = logging.getLogger(__name__)
 
@@ -56,146 +56,6 @@ PATIENCE_MAX: Final = 4
 JUST_ENDED_S: Final = 5.0
 EXIT_CODE_WAIT_S: Final = 0.2
 """A new run is not watched while the end of the last one is looked up."""
-
-_STATES: Final = {
-    "running": ContainerState.RUNNING,
-    "stopping": ContainerState.RUNNING,
-    "paused": ContainerState.PAUSED,
-    "stopped": ContainerState.RESTARTING,
-    "initialized": ContainerState.RESTARTING,
-    "restarting": ContainerState.RESTARTING,
-}
-"""Between two runs Podman reports "stopped" or "initialized". If no run follows, it soon reports "exited"."""
-_ENDED: Final = ("stopped", "exited")
-_ROOTFUL_NAMESPACES: Final = ("/run/netns/", "/var/run/netns/")
-"""Only these networks can be reached from the machine. A rootless bridge is inside a namespace of its own."""
-_LIMIT_OF_FILE: Final = {
-    file: name for name, kind in CGROUP_KINDS.items() for file in (kind.files[1], *kind.beside[1])
-}
-LOOPBACK: Final = "127.0.0.1"
-
-
-def from_list(row: Mapping[str, Any]) -> Container:
-    """A container from a row of `containers/json`. Its start is known to the second only.
-
-    The row does not show whether a RESTARTING container has a restart policy.
-    """
-    return Container(
-        name=workload_name(str((row.get("Names") or [""])[0]), str(row["Id"])),
-        id=str(row["Id"]),
-        state=_STATES.get(str(row.get("State")), ContainerState.STOPPED),
-        image_id=str(row.get("ImageID") or ""),
-        started_at=max(0, int(row.get("StartedAt") or 0)) * 1000,
-        pid=int(row.get("Pid") or 0),
-        infra=bool(row.get("IsInfra")),
-        pod=str(row.get("Pod") or ""),
-        labels=row.get("Labels") or {},
-        exit_code=int(row.get("ExitCode") or 0) if row.get("State") in _ENDED else None,
-    )
-
-
-def from_inspect(body: Mapping[str, Any]) -> Container:
-    """A container from `containers/{id}/json`, with the labels of its image, and without its annotations."""
-    state, config = body.get("State") or {}, body.get("Config") or {}
-    status = _STATES.get(str(state.get("Status")), ContainerState.STOPPED)
-    started_at = epoch_ms(str(state.get("StartedAt") or ""))
-    starts_again = started_at > 0 and _restarts(body, failed=bool(state.get("ExitCode")))
-    if status is ContainerState.RESTARTING and not starts_again:
-        status = ContainerState.STOPPED
-    stored, ended = _created_with(body.get("HostConfig") or {}), state.get("Status") in _ENDED
-    return Container(
-        name=workload_name(str(body["Name"]), str(body["Id"])),
-        id=str(body["Id"]),
-        state=status,
-        image_id=str(body.get("Image") or ""),
-        started_at=started_at,
-        pid=int(state.get("Pid") or 0),
-        restarts=_restarts(body, failed=True),
-        has_restart_policy=_restart_policy(body).get("Name") in ("always", "unless-stopped", "on-failure"),
-        restart_count=max(0, int(body.get("RestartCount") or 0)),
-        infra=bool(body.get("IsInfra")),
-        pod=str(body.get("Pod") or ""),
-        created_with=stored,
-        options=_options(config.get("CreateCommand") or ()),
-        starts_with=stored,
-        address=_address(body),
-        exit_code=int(state.get("ExitCode") or 0) if ended else None,
-        oom_killed=(ended and _oom_killed(state)) or None,  # false proves nothing: many versions miss it
-        labels=config.get("Labels") or {},
-        program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
-    )
-
-
-def exit_code_in(attributes: Mapping[str, Any]) -> int | None:
-    """The exit code in the attributes of an event."""
-    code = str(attributes.get("containerExitCode", ""))
-    return int(code) if code.isdigit() else None
-
-
-def _oom_killed(state: Mapping[str, Any]) -> bool:
-    """The flag stays set after the kill of any process, so a run that was stopped or has succeeded ignores it."""
-    return bool(state.get("OOMKilled") and state.get("ExitCode") and not state.get("StoppedByUser"))
-
-
-def _network_mode(body: Mapping[str, Any]) -> str:
-    return str((body.get("HostConfig") or {}).get("NetworkMode") or "")
-
-
-def _address(body: Mapping[str, Any]) -> str | None:
-    """The address of a container that has its own network, or the machine's."""
-    if _network_mode(body) == "host":
-        return LOOPBACK
-    settings = body.get("NetworkSettings") or {}
-    if not str(settings.get("SandboxKey")).startswith(_ROOTFUL_NAMESPACES):
-        return None
-    networks = [settings, *(settings.get("Networks") or {}).values()]
-    found = (network.get(key) for key in ("IPAddress", "GlobalIPv6Address") for network in networks)
-    return next((str(address) for address in found if address), None)
-
-
-def _created_with(host: Mapping[str, Any]) -> Limits | None:
-    """Limits of a HostConfig. Up to 5.0 those of the creation; since 5.1 the latest that were stored."""
-    found = {name: kind.created(host) for name, kind in CGROUP_KINDS.items()}
-    try:
-        return Limits.model_validate({name: value for name, value in found.items() if value})
-    except ValidationError:
-        return None
-
-
-def _options(command: Sequence[str]) -> dict[str, str]:
-    """The limits in the command that created a container, apart from those of `_created_with`."""
-    found: dict[str, str] = {}
-    for word, following in pairwise([*command, ""]):
-        option, _, value = (word if "=" in word else f"{word}={following}").partition("=")
-        given = {"--pids-limit": f"pids.max={value}", "--cgroup-conf": value}.get(option, "")
-        for setting in given.split(","):
-            if name := _LIMIT_OF_FILE.get(setting.partition("=")[0]):
-                found[name] = f"{found.get(name, '')} {setting}".strip()[:STATED_MAX]
-    return found
-
-
-def _restart_policy(body: Mapping[str, Any]) -> Mapping[str, Any]:
-    return (body.get("HostConfig") or {}).get("RestartPolicy") or {}
-
-
-def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
-    """Whether the restart policy starts a container again after an end, with or without a failure."""
-    policy = _restart_policy(body)
-    if policy.get("Name") != "on-failure":
-        return policy.get("Name") in ("always", "unless-stopped")
-    most = int(policy.get("MaximumRetryCount") or 0)
-    return failed and (most == 0 or int(body.get("RestartCount") or 0) < most)
-
-
-def epoch_ms(text: str) -> int:
-    """Epoch milliseconds of a time as Go writes it. 0 for Go's zero time (the year 1), and for invalid text."""
-    try:
-        moment = datetime.fromisoformat(text)
-    except ValueError:
-        return 0
-    if moment.tzinfo is None:
-        moment = moment.replace(tzinfo=UTC)
-    return max(0, int(moment.timestamp() * 1000)) if moment.year > 1 else 0
 
 
 class RunSetup(NamedTuple):
@@ -411,10 +271,10 @@ class Catalog:
         changes = self._changes
         body = self._rest.inspect(workload)
         container = self._as_created(self._of_owner(body), body)
-        kind, _, owner = _network_mode(body).partition(":")
+        kind, _, owner = network_mode_of(body).partition(":")
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
-                container = replace(container, address=_address(self._rest.inspect(owner)))
+                container = replace(container, address=address_of(self._rest.inspect(owner)))
         further = combine(container.further_labels, self._pod_labels(body), self._of_model(container))
         model_file = self._model_files.get(container.name)
         deployment = deployment_of(container, body, model_file, self._played_pod(container, body))

@@ -19,7 +19,8 @@ from typing import Any, Final
 from broker.backoff import pause_after
 from components.node_agent.errors import ContainerRuntimeError, RuntimeUnavailableError
 from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
-from components.node_agent.podman.api.catalog import Catalog, exit_code_in
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.containers import exit_code_in
 from components.node_agent.podman.api.rest import EVENTS_OVERLAP_S, PodmanRest
 from components.node_agent.runtime import (
     Container,

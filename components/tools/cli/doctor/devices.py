@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from components.node_agent.errors import UnknownContainerError
-from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.containers import from_inspect
 from components.node_agent.podman.api.creation import FIRST_THAT_STORES
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec
 from components.node_agent.podman.api.rest import PodmanRest, is_rootless, version_in

@@ -19,7 +19,7 @@ from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.support import missing_features
 from components.node_agent.errors import ContainerRuntimeError, QueryFailedError, RuntimeTimeoutError
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
-from components.node_agent.podman.api.catalog import from_list
+from components.node_agent.podman.api.containers import from_list
 from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
 from components.node_agent.podman.api.rest import (
     PodmanRest,

@@ -14,7 +14,7 @@ from components.common.ranking import is_declared_service
 from components.common.settings import Settings
 from components.metrics_adapter.discovery import discover
 from components.metrics_adapter.source import LATENCY, Spec
-from components.node_agent.podman.api.catalog import LOOPBACK
+from components.node_agent.podman.api.containers import LOOPBACK
 from components.tools.cli.gate.declared import Declared, Findings
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.words import describe_unreadable

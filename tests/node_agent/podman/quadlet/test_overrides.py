@@ -9,7 +9,7 @@ from components.node_agent.cgroup import units
 from components.node_agent.errors import RuntimeUnavailableError
 from components.node_agent.observing.observe import Observer
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.containers import from_inspect
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, by_limit, parse
