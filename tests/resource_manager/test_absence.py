@@ -223,6 +223,14 @@ def test_a_withheld_workload_is_not_scaled_to_a_limit_that_does_not_fit(bench: R
     assert bench.validate("a-4", "cam", memory=1100).reason is Reason.INSUFFICIENT_CPU, "the whole desired counts"
 
 
+def test_more_memory_for_a_stopped_workload_does_not_bring_its_withheld_cpu_back(bench):
+    returned_without_room(bench)
+    stopped = container("cam", runtime_id="cam-id-2", started_at=9, running=False)
+    bench.snapshot(stopped, container("nav", 4500, 2048), trigger=SnapshotTrigger.CONTAINER)
+
+    assert bench.validate("a-3", "cam", memory=1100).reason is Reason.INSUFFICIENT_CPU
+
+
 def test_limits_that_waited_for_capacity_come_back_with_an_action_only_if_they_still_fit(
     bench: ResourceManagerDriver,
 ) -> None:

@@ -250,12 +250,12 @@ def why_no_capacity(
     maximum = work.policy(record).max
     kept, before = _kept_for_others(work, record), work.shares(record.node).get(record.name, Share())
     # A stopped container takes its CPU at its next start anyway, so a lack of CPU must not refuse it more memory.
-    is_only_held = not record.running and work.policy(record).reclaim and wanted.by_name.keys() == {"memory_limit"}
+    is_held = not (record.running or record.withheld) and work.policy(record).reclaim
     for part, outside in parts_for(record, node, partial(work.ledger.workloads_of, record.node)):
         room = work.capacity(part, outside)
         shares = work.shares(record.node, {**outside, record.name: share(counted, rows)})
         lacks = shortfall(shares, record.name, before, (room.grantable + freed).less(kept))
-        if is_only_held:
+        if is_held and wanted.by_name.keys() == {"memory_limit"}:
             lacks = lacks.model_copy(update={"cpu": 0})
         room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
         if refusal := why_refused(room, work.allocated(record), allocated(counted, rows), lacks, maximum, wanted):
