@@ -225,7 +225,7 @@ def test_a_withheld_workload_is_not_scaled_to_a_limit_that_does_not_fit(bench: R
 
 def test_more_memory_for_a_stopped_workload_does_not_bring_its_withheld_cpu_back(bench):
     returned_without_room(bench)
-    stopped = container("cam", runtime_id="cam-id-2", started_at=9, running=False)
+    stopped = container("cam", runtime_id="cam-id-2", started_at=9, running=False, exit_code=137, oom_killed=True)
     bench.snapshot(stopped, container("nav", 4500, 2048), trigger=SnapshotTrigger.CONTAINER)
 
     assert bench.validate("a-3", "cam", memory=1100).reason is Reason.INSUFFICIENT_CPU
