@@ -447,7 +447,8 @@ class Kernel(ContainerRuntime):
         truth = write.truth
         here = self.containers_by_name.get(truth.name) is truth and truth.running
         if here and not applied.empty:
-            with self.writes(truth, "Podman", write.foreseen):
+            # Beside half of a call, systemd writes an old value of its own. The agent cannot foresee that.
+            with self.writes(truth, "Podman", write.foreseen if applied == write.changes else 0):
                 truth.cgroups.update(write.repeated.merged(applied))
             self._monitor.instant.told(write, applied)
             truth.of_watcher = write.of_watcher

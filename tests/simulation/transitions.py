@@ -260,6 +260,8 @@ class Transitions:
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
             if name not in {**settled, **in_force} and name not in row.rollback_unlimited:
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} was unlimited")
+            if goes_to == in_force.get(name) == before.desired_limits.by_name.get(name):
+                continue  # it is desired and in force, although no reconcile has confirmed that yet
             if goes_to != wanted and not (goes_to and wanted and KINDS[name].same(goes_to, wanted)):
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} {goes_to}, not {wanted}")
 

@@ -143,7 +143,7 @@ class RangeControl:
                 if before and is_due and is_free and self._may_fill():
                     taking.changes = []
                     if since_peak_s >= CALM_S:
-                        _take_for_rest(taking, key, before, target)
+                        self._take_for_rest(taking, key, before, target)
                     self._propose_rest(taking, key, before, target, now)
                     changes.append((key, taking.changes))
         for key, made in changes:
@@ -160,6 +160,15 @@ class RangeControl:
             sum(len(self._pool.proposals.limits(name, Purpose.REST)) for name in (CPU, MEMORY))
             < rest.FILLS_AT_ONCE
         )
+
+    def _take_for_rest(self, taking: Taking, key: str, before: int, target: int) -> None:
+        """A raise that is only proposed has nothing to give yet. A decrease would replace its proposal."""
+        if before + taking.budget.free(key) < target:
+            name, holders = taking.budget.name, taking.holders(key, -1).items()
+            in_force = {other: one for other, one in holders if one.limit == self._pool.limit(other, name)}
+            offers = list(rest.offers(taking.budget, key, in_force))
+            if rest.is_worth(before, min(target, before + taking.after(offers).free(key)), target):
+                taking.take(key, target - before, offers)
 
     def _propose_rest(self, taking: Taking, key: str, before: int, target: int, now: float) -> None:
         after = min(target, before + taking.budget.free(key))
@@ -213,13 +222,6 @@ class RangeControl:
             others = (key for key in inside if "most_borrowed" not in plan["members"][key])
             of_others = sum(self._usage.mean.get(key, 0) for key in others)
             yield Part(usable, of_others, [key for key in inside if key in jobs])
-
-
-def _take_for_rest(taking: Taking, key: str, before: int, target: int) -> None:
-    if before + taking.budget.free(key) < target:
-        offers = list(rest.offers(taking.budget, key, taking.holders(key, -1)))
-        if rest.is_worth(before, min(target, before + taking.after(offers).free(key)), target):
-            taking.take(key, target - before, offers)
 
 
 def _may_give(one: Watched, name: str) -> bool:

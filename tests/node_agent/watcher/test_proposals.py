@@ -70,6 +70,16 @@ def test_proposed_memory_of_a_lender_is_not_used_until_it_is_in_force():
     assert 64 < app.limits[MEMORY] <= 264 - after
 
 
+@pytest.mark.parametrize("proposes", [True, False])
+def test_a_lender_gets_its_baseline_back_although_a_higher_priority_waits_for_preallocation(proposes):
+    node = Node(cpu=1600)
+    own = {"ranges": {CPU: {"rest": 1800} | ({"proposes": True} if proposes else {})}}
+    serve(node, "first", 800, least={CPU: 800}, priority=90, **own)
+    lender = serve(node, "lender", 130, least={CPU: 500}, priority=10, **own)
+    node.run(20)
+    assert (standing(node), lender.limits[CPU]) == ({"lender": (Purpose.REST, 800)}, 130)
+
+
 def test_a_lender_is_not_asked_for_memory_that_it_uses():
     node = Node(memory=264)
     node.add("app", ranges={MEMORY: {"need": 200}})
