@@ -127,17 +127,17 @@ class Taking:
         return [one for one in self._node.actors if actor.part.cpuset and one.part.cpuset == actor.part.cpuset]
 
     def _must_be_protected(self, protected, now):
-        part = protected.part
-        beside = [one for one in self._node.service_actors if one.shares_processors_with(protected)]
-        for one in beside if part.shares > USUAL_SHARES else ():
-            if one.truth.limits.cpu_shares > part.shares:
-                raise Violation(PROTECTED, f"{one.name} has {one.truth.limits}, beside {part.shares} shares")
-        for one in (it for it in beside if it.is_raised and part.cpuset and it.part.cpuset == part.cpuset):
-            # If the node's answer is held up, an action is sent without it, and the watcher takes the excess back.
-            if one.limit + part.limit <= 1000 * len(part.cpuset):
-                self._crowds_since.pop(one, None)
-            elif now - self._crowds_since.setdefault(one, now) > OVERFULL_S:
-                raise Violation(PROTECTED, f"{one} is pinned beside its {part.limit}m")
+        """While messages are held up, an action may not know of it. That is put right afterwards."""
+        part, since, self._crowds_since = protected.part, self._crowds_since, {}
+        for one in (it for it in self._node.service_actors if it.shares_processors_with(protected)):
+            is_heavier = USUAL_SHARES < part.shares < one.truth.limits.cpu_shares
+            is_pinned = one.is_raised and part.cpuset and one.part.cpuset == part.cpuset
+            if is_heavier or (is_pinned and one.limit + part.limit > 1000 * len(part.cpuset)):
+                self._crowds_since[one] = since.get(one, now)
+                if now - self._crowds_since[one] > OVERFULL_S:
+                    raise Violation(
+                        PROTECTED, f"{one.name} has {one.truth.limits}, beside {protected.truth.limits}"
+                    )
 
     def _must_keep_its_usage(self, steady, now):
         """Against services that are neither late by their own metric nor of a higher priority.
