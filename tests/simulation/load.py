@@ -78,7 +78,7 @@ class Load:
         if truth.exceeds_its_limit:
             seen_at = truth.changed_at + (UNANNOUNCED_S if MEMORY in truth.by_hand else 0)
             is_undisturbed = max(seen_at, self._watcher.started_at) < self._world.now - LOOKS * GROWTH_STEP_S
-            has_crept = in_call and braked[1] > brakes.LONG_SLEEP_S
+            has_crept = in_call and max(braked[1], braked[0] / truth.growth_mib_s) > brakes.LONG_SLEEP_S
             if owed_looks >= LOOKS and is_undisturbed and self._watcher.runs and not has_crept:
                 self._survival.killed_by_growth(self._kernel, truth)
             self._kernel.kill(truth)
