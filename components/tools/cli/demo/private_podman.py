@@ -17,6 +17,7 @@ from typing import Final, Self
 import psutil
 
 from components.tools.cli.errors import CliError
+from components.tools.cli.private_socket import Access, access_to
 
 IMAGE: Final = "localhost/piriscale-busybox:1"
 COMMAND_TIMEOUT_S: Final = 60.0
@@ -135,7 +136,7 @@ class PrivatePodman:
         with (self.directory / "service.log").open("ab") as log:
             self._service = self.spawn("system", "service", "--time", "0", self.url, stdout=log.fileno())
         give_up = time.monotonic() + COMMAND_TIMEOUT_S
-        while not self.socket.exists():
+        while access_to(self.socket) is not Access.GRANTED:  # the file exists a moment before it listens
             if self._service.poll() is not None or time.monotonic() > give_up:
                 raise PrivatePodmanError(f"podman system service did not start: {self.service_log()[-2000:]}")
             time.sleep(0.02)
