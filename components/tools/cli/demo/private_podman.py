@@ -136,7 +136,7 @@ class PrivatePodman:
         with (self.directory / "service.log").open("ab") as log:
             self._service = self.spawn("system", "service", "--time", "0", self.url, stdout=log.fileno())
         give_up = time.monotonic() + COMMAND_TIMEOUT_S
-        while access_to(self.socket) is not Access.GRANTED:  # the file exists a moment before it listens
+        while access_to(self.socket) is not Access.GRANTED:  # the socket exists before Podman listens on it
             if self._service.poll() is not None or time.monotonic() > give_up:
                 raise PrivatePodmanError(f"podman system service did not start: {self.service_log()[-2000:]}")
             time.sleep(0.02)
