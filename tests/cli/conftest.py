@@ -14,7 +14,7 @@ from tests.fixtures.podman import own_podman, private_podman
 __all__ = ["alone", "broker", "own_podman", "private_podman", "system"]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")  # it uses CPU while it rests, so it does not stay for the other files
 def system(tmp_path_factory: pytest.TempPathFactory, real_processes: None) -> Iterator[Configuration]:
     """The whole of piriscale, with three simulated containers on one node; shared, so put back what you change."""
     with running_system(tmp_path_factory.mktemp("system")) as settings:
