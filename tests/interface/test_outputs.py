@@ -2,7 +2,9 @@
 
 import json
 import re
+import threading
 import time
+from contextlib import contextmanager
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -10,6 +12,7 @@ from tests.interface import listed
 from tests.interface.running import FAST_MS, NODE, WITHIN_S, piriscale, running_vehicle
 
 BY_HAND = "by-hand"
+REPORT_S = 1
 RECOMMENDATIONS = "scaling/recommendation/"
 AN_ID = re.compile(r"[0-9a-f]{16}|^act-|^[0-9]+$")
 TYPES = {dict: "map", list: "list", str: "text", bool: "boolean", int: "number", float: "number"}
@@ -27,6 +30,24 @@ def play(vehicle):
         "scale": vehicle.ask("scale", "sim-3", "--node", NODE, "--cpu", "1"),
         "scale, refused": vehicle.ask("scale", "sim-3", "--node", NODE, "--cpu", "999"),
     }
+
+
+@contextmanager
+def reporting(vehicle, workload):
+    """Publish a good latency at a steady pace. A burst shows no interval, and /metrics omits a silent sender."""
+    ended = threading.Event()
+
+    def report():
+        while not ended.wait(REPORT_S):
+            vehicle.publish(f"metrics/{NODE}/app/{workload}", latency_ms=FAST_MS)
+
+    sender = threading.Thread(target=report)
+    sender.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        sender.join()
 
 
 def inspections(vehicle):
@@ -76,8 +97,7 @@ def test_no_key_or_type_of_a_command_or_route_and_no_series_or_label_is_lost(tmp
     with running_vehicle(tmp_path) as vehicle:
         lost = listed("outputs.txt") - keys(play(vehicle))
         end = time.monotonic() + 3 * WITHIN_S
-        while lost and time.monotonic() < end:  # some keys come late, such as those of a measured effect
-            # Samples that come in a burst show no interval, and a silent sender is forgotten.
-            vehicle.publish(f"metrics/{NODE}/app/sim-2", latency_ms=FAST_MS)
-            lost -= keys(outputs(vehicle) | inspections(vehicle))
+        with reporting(vehicle, "sim-2"):
+            while lost and time.monotonic() < end:  # some keys come late, such as those of a measured effect
+                lost -= keys(outputs(vehicle) | inspections(vehicle))
     assert not lost, "\n".join(sorted(lost))
