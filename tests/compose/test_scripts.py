@@ -99,7 +99,8 @@ def test_ci_runs_every_stage_once_and_fails_if_one_does(tmp_path: Path, broken: 
     assert done.returncode == (1 if broken else 0), done.stdout + done.stderr
     assert len(calls) == len(set(calls)), "no second try"
     assert "test" in calls, "the README's command, as it stands"
-    assert all(last in str(calls[-2:]) for last in ("tests.simulation", "test_everyday")), "the last two run too"
+    last = ("tests.simulation", "oldest", "test_everyday")
+    assert all(one in str(calls[-3:]) for one in last), "those that run side by side run too"
 
 
 def test_demo_passes_its_options_on_and_adds_nothing_to_stdout(ready_checkout: Path) -> None:

@@ -5,7 +5,7 @@ import pytest
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
 
-@pytest.fixture(scope="module", params=["crun", "quadlet"])
+@pytest.fixture(scope="module", params=[pytest.param("crun", marks=pytest.mark.extended), "quadlet"])
 def found(board, request):
     return board.play("everyday.play", way=request.param)
 
