@@ -59,6 +59,10 @@ class TestEachWay:
         found = board.play(f"sudden.during_{callee}", way=way, call_s=5)
         assert not found["killed"], found["log"]
 
+    def test_a_peak_survives_a_slow_call_although_page_cache_fills_the_limit(self, board, way):
+        found = board.play("sudden.during_podman", way=way, call_s=5, kind="small 1", full_of_cache=True)
+        assert not found["killed"], found["log"]
+
     def test_files_are_neither_evicted_nor_a_reason_for_a_raise(self, board, way):
         found = board.play("harmless.ordinary", way=way, loads=LOADS)
         assert not any(found[load]["scaled"]["killed"] for load in LOADS), found["log"]

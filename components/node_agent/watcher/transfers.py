@@ -101,14 +101,14 @@ class Taking:
 
 
 def give_memory(
-    pool: Pool, key: str, need: Need, keeps: Keeps, now: float, *, can_wait: bool = False
+    pool: Pool, key: str, need: Need, keeps: Keeps, now: float, *, hold: Callable[[], bool] = lambda: False
 ) -> list[Change]:
     """Raise a limit as far as the plan and the capacity allow. Neighbours first give what the need lacks.
 
-    A container that `can_wait` gets nothing while a call may write its limit.
+    While a call may write its limit, a container gets nothing if `hold` makes it wait for the end of that call.
     """
     with pool.locked() as state:
-        if can_wait and is_claimed(state, key, now):
+        if is_claimed(state, key, now) and hold():
             return []
         before = pool.limit(key, MEMORY) or 0
         if key not in pool.plan["members"] or not before:

@@ -167,6 +167,14 @@ class Watcher:
             one.is_outdated, one.due_at[MEMORY], self.due_at = True, 0.0, 0.0
             self._unsettle(one)
 
+    def _hold(self, one: Watched, now: float) -> bool:
+        if one.brake and (call := self._pool.memory_in_call(one.key, now)):
+            try:
+                return one.brake.hold(one.memory.used, one.memory.limit, call, now)
+            except (OSError, ValueError):
+                one.brake.remove(now)
+        return False
+
     def _unsettle(self, one: Watched) -> None:
         if one.brake:
             self._unsettled[one.key] = one
@@ -222,9 +230,8 @@ class Watcher:
         return one.memory.keeps()
 
     def _raise_memory(self, one: Watched, need: Need, now: float) -> Iterator[Report]:
-        can_wait = bool(one.brake and one.brake.can_hold(now))
-        keeps = partial(self._keeps_memory, now)
-        changes = transfers.give_memory(self._pool, one.key, need, keeps, now, can_wait=can_wait)
+        keeps, hold = partial(self._keeps_memory, now), partial(self._hold, one, now)
+        changes = transfers.give_memory(self._pool, one.key, need, keeps, now, hold=hold)
         if not self._pool.proposals.limits(MEMORY, Purpose.ROOM):
             one.awaited = None
         elif one.awaited is None or one.awaited[0] is not need:
@@ -232,7 +239,8 @@ class Watcher:
         self._ranges.asked_for_memory(now)
         one.early_return.raised()
         if one.brake:
-            one.brake.waiting = need if can_wait and self._pool.memory_in_call(one.key, now) else None
+            is_held = one.brake.can_hold(now) and self._pool.memory_in_call(one.key, now)
+            one.brake.waiting = need if is_held else None
         for change in changes:
             is_raise = change.container_id == one.key
             yield self._memory_report(change, now) | (

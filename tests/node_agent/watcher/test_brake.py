@@ -32,6 +32,20 @@ class Braked(Node):
                 self.steps += 1
         return self.app.used, self.app.limits[MEMORY]
 
+    def fill_with_cache(self):
+        self.app.cache = self.app.limits[MEMORY] - self.app.used
+        self.run(1)
+        assert self.high.level is None
+
+    def grow_into_cache(self, mib, mib_s, seconds):
+        """Returns the usage and the limit at the end."""
+        for _ in range(round(seconds / STEP_S)):
+            self.app.used = self.high.charge(self.app.used, min(mib, self.app.used + mib_s * STEP_S), self.now)
+            self.app.cache = max(0, min(self.app.cache, (self.high.level or 64) - self.app.used))
+            self.watcher.alarm(self.now)
+            self.run(STEP_S)
+        return self.app.used, self.app.limits[MEMORY]
+
     def end_call(self):
         self.release("app")
         self.watcher.refresh()
@@ -81,6 +95,58 @@ def test_during_a_call_the_limit_stands_still_and_the_raise_follows_it():
     assert node.peak(160, 5) == (64, 64)
     node.end_call()
     assert node.peak(160, 0.05) == (160, 256)
+
+
+@pytest.mark.parametrize("mib_s", [20, 100, 800])
+def test_it_holds_for_a_call_although_page_cache_had_driven_it_away(mib_s):
+    node = Braked()
+    node.fill_with_cache()
+    node.claim("app", cpu_limit=300)
+    used, limit = node.grow_into_cache(100, mib_s, 4)
+    assert 56 < used <= limit == 64
+    node.end_call()
+    assert node.grow_into_cache(100, mib_s, 3) == (100, 128)
+
+
+def test_a_call_without_a_raise_leaves_the_page_cache_alone():
+    node = Braked()
+    node.fill_with_cache()
+    node.claim("app", cpu_limit=300)
+    node.watcher.refresh()
+    assert node.grow_into_cache(20, 20, 1) == (20, 64)
+    assert node.high.level is None
+
+
+def test_a_usage_that_is_past_the_level_is_raised_during_a_call():
+    """What is left of the band could not hold it."""
+    node = Braked(node_mib=64)
+    node.peak(60, 0.1)
+    node.size = node.size | {MEMORY: 1024}
+    node.install()
+    node.run(0.3)
+    node.claim("app", cpu_limit=300)
+    assert node.grow_into_cache(100, 100, 1) == (100, 128)
+
+
+def test_a_start_is_raised_during_a_call_and_does_not_see_it():
+    node = Braked(started_at=Node().now)
+    node.claim("app", cpu_limit=300)
+    assert node.grow_into_cache(100, 100, 2) == (100, 128)
+    assert node.high.level is None
+
+
+@pytest.mark.parametrize("why", ["the owner has one", "the write fails"])
+def test_a_raise_does_not_wait_for_a_brake_that_cannot_be_set(why):
+    def set_level(level):
+        if level and why == "the write fails":
+            raise OSError
+        return False
+
+    node = Braked()
+    node.fill_with_cache()
+    node.high.set = set_level
+    node.claim("app", cpu_limit=300)
+    assert node.grow_into_cache(100, 100, 2) == (100, 128)
 
 
 def test_a_call_that_hangs_does_not_hold_for_ever():

@@ -62,7 +62,7 @@ RULES = {
         "a limit is raised during a call that will overwrite it",
         "node_agent/watcher/transfers.py",
         "give_memory",
-        "can_wait and is_claimed(state, key, now)",
+        "is_claimed(state, key, now) and hold()",
         "False",
     ),
     "usage-stays": Rule(

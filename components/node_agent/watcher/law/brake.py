@@ -5,6 +5,7 @@
 3. It holds for one reaction. The memory law decides on a raise, and the brake moves up with the limit. Without a
    raise it is removed, and stays away for `REST_S`. So a full node, steady usage and page cache are not held.
 4. While a call to Podman or systemd may write the limit, a raise waits and the brake holds, for up to `CALL_S`.
+   A brake that is away for page cache is set for such a raise, and the kernel then reclaims that cache.
 5. The kernel does not wake a task when its brake moves. If that sleep could be long, a thaw ends it.
 6. No brake outlives its watcher, and an owner's own `memory.high` is left alone. `brake_files` sees to both.
 7. A run has no brake in its first `BRAKE_AFTER_S`, because Node sizes its heap by the lower of both files.
@@ -29,6 +30,11 @@ LONG_SLEEP_S: Final = 0.025
 def band(limit: int) -> int:
     """How far below a limit its brake stands."""
     return math.floor(max(min(ROOM_SHARE * limit, BAND_MIB), LEAST_BAND_SHARE * limit))
+
+
+def _level_below(limit: int, call: float | None) -> int:
+    bound = int(min(limit, call or limit))
+    return bound - band(bound)
 
 
 def sleep_s(total: float, level: int) -> float:
@@ -89,6 +95,14 @@ class Brake:
         """Whether a raise may wait for the end of a call."""
         return self.level is not None and now - self._call_at < CALL_S
 
+    def hold(self, used: float, limit: int, call: float, now: float) -> bool:
+        """Set the brake for a raise that meets a call, unless the usage is past it. Returns whether it holds."""
+        level = _level_below(limit, call)
+        is_due = now >= self._starts_until and now - self._call_at < CALL_S
+        if self.level is None and is_due and used <= level + CLEARANCE_MIB:
+            self._move(level, used, now)
+        return self.can_hold(now)
+
     def check(self, total: float, looked_at: float) -> bool:
         """Whether the container has newly run into the brake. The watcher was last awake at `looked_at`."""
         if self.level is None or self._braking_since is not None:
@@ -110,8 +124,7 @@ class Brake:
             return self._move(self.level, total, now)
         elif self._braking_since is not None:
             self.away_until = now + REST_S
-        bound = int(min(limit, call or limit))
-        level = bound - band(bound)
+        level = _level_below(limit, call)
         is_clear = level == self.level or total + CLEARANCE_MIB <= level
         return self._move(level if is_clear and limit < most and now >= self.away_until else None, total, now)
 

@@ -10,7 +10,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.vm.guest.board.box import FIXED, Box, stopped, watcher
-from tests.vm.guest.board.system import cpu_s, field, until
+from tests.vm.guest.board.system import cpu_s, field, run, until
 
 PEAK = ("sudden", 136, "huge")
 PROGRAMS = {
@@ -75,9 +75,13 @@ def _held_s(box):
     return next(round(float(one.split()[1]), 4) for one in lines if "brake_held" in one and box.name in one)
 
 
-def during_podman(stage, way, call_s, kind="huge 1"):
+def during_podman(stage, way, call_s, kind="huge 1", *, full_of_cache=False):
     """The OCI runtime waits for `call_s` before it writes the limits that Podman has given it."""
     box = Box(stage, way, "called").ready()
+    if full_of_cache:
+        run("dd", "if=/dev/zero", f"of={box.folder}/file", "bs=1M", "count=80", "oflag=direct")
+        box.do("reread", "/pipes/file", 1)
+        until(lambda: box.read_mib("high") is None, "the page cache has driven the brake away")
     runtime, mark = Path(shutil.which("runc" if way == "runc" else "crun")), box.folder / "slow"
     real = runtime.rename(runtime.with_suffix(".real"))
     stage.callback(real.rename, runtime)
