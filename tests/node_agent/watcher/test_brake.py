@@ -120,7 +120,7 @@ def test_a_call_without_a_raise_leaves_the_page_cache_alone():
 def test_a_usage_that_is_past_the_level_is_raised_during_a_call():
     """What is left of the band could not hold it."""
     node = Braked(node_mib=64)
-    node.peak(60, 0.1)
+    node.peak(60, 1)
     node.size = node.size | {MEMORY: 1024}
     node.install()
     node.run(0.3)
