@@ -5,7 +5,7 @@
 3. It holds for one reaction. The memory law decides on a raise, and the brake moves up with the limit. Without a
    raise it is removed, and stays away for `REST_S`. So a full node, steady usage and page cache are not held.
 4. While a call to Podman or systemd may write the limit, a raise waits and the brake holds, for up to `CALL_S`.
-   A brake that is away for page cache is set for such a raise, and the kernel then reclaims that cache.
+   For such a raise the brake is set even below the total, and the kernel reclaims the page cache above it.
 5. The kernel does not wake a task when its brake moves. If that sleep could be long, a thaw ends it.
 6. No brake outlives its watcher, and an owner's own `memory.high` is left alone. `brake_files` sees to both.
 7. A run has no brake in its first `BRAKE_AFTER_S`, because Node sizes its heap by the lower of both files.
@@ -96,7 +96,7 @@ class Brake:
         return self.level is not None and now - self._call_at < CALL_S
 
     def hold(self, used: float, limit: int, call: float, now: float) -> bool:
-        """Set the brake for a raise that meets a call, unless the usage is past it. Returns whether it holds."""
+        """Set the brake for a raise during a call, unless the usage is far past it. Returns whether it holds."""
         level = _level_below(limit, call)
         is_due = now >= self._starts_until and now - self._call_at < CALL_S
         if self.level is None and is_due and used <= level + CLEARANCE_MIB:
