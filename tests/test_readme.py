@@ -13,6 +13,7 @@ from typer.main import get_command
 from components.cli.main import COMMANDS, app
 from components.config.settings import Settings
 from components.config.settings.file import keys_of
+from schemas.limit_status import Rule
 from schemas.messages.labels import OwnPolicy
 
 ROOT = Path(__file__).parents[1]
@@ -168,3 +169,8 @@ def test_every_key_and_label_that_a_page_names_exists(page):
 def test_every_key_is_explained():
     words = set(re.findall(r"\w+", read(MANUAL / "reference.md")))
     assert sorted(key for key in keys(Settings) if key.rpartition(".")[2] not in words) == []
+
+
+def test_how_it_decides_has_the_rules_of_the_scheduler_in_their_order():
+    table = read(MANUAL / "policies.md").partition("## The rules")[2].partition("\n#")[0]
+    assert re.findall(r"^\| \[`(\w+)`\]", table, flags=re.MULTILINE) == list(Rule)
