@@ -306,6 +306,21 @@ def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak
     assert services[0].limits[CPU] >= size - 450
 
 
+@pytest.mark.parametrize("own_burst_ms", [0, 25], ids=["calm before", "small bursts before"])
+def test_a_peak_gets_the_room_for_its_neighbours_bursts_as_soon_as_it_is_larger_than_its_own(own_burst_ms):
+    node = Node(cpu=1000)
+    neighbours = [node.add(name, 100, cpu_role="service") for name in "abc"]
+    web = node.add("web", 100, cpu_role="service")
+    for service in neighbours * 3:
+        service.queue_us += 100_000
+        web.queue_us += 1000 * own_burst_ms
+        node.run(2)
+    assert min(service.limits[CPU] for service in neighbours) >= 200
+    web.load = 600
+    node.run(0.7)
+    assert web.limits[CPU] >= 660
+
+
 @pytest.mark.parametrize(("seed", "size"), [(1, 900), (3, 1200), (2, 1800)])
 def test_the_bursts_of_a_lower_priority_leave_a_higher_one_its_share_for_its_own(seed, size):
     chance, node = Random(seed), Node(cpu=size)

@@ -167,16 +167,19 @@ class CpuMeter:
         """Note the usage since the last call, and begin the next window."""
         began_at = self._window_began_at
         used_us = self._readings[-1].counters.used_us
-        usage = (used_us - self._used_before_window_us) / 1000 / (now - began_at)
+        used_in_window_us = used_us - self._used_before_window_us
+        usage = used_in_window_us / 1000 / (now - began_at)
         self._window_began_at = now
         self._used_before_window_us = used_us
 
         if now - self._raised_at > WINDOW_S:
             self._windows.append(usage)
         needed_more_than_floor = usage > floor or self._short_at > began_at
-        self._bursts.add_window(WINDOW_S if needed_more_than_floor else 0.0, now)
-        if now - began_at > 2 * WINDOW_S:  # It has slept, and nobody has looked at it meanwhile.
-            self._bursts.add_window(0.0, now)
+        if needed_more_than_floor:
+            self._bursts.add_busy_window(WINDOW_S, used_in_window_us, now)
+        has_slept = now - began_at > 2 * WINDOW_S  # Nobody looks at a container that does not run.
+        if has_slept or not needed_more_than_floor:
+            self._bursts.end_burst(now)
         if usage < self._limit_before_guess * (1 - WORTHWHILE_SHARE):
             self._limit_before_guess = 0
 
@@ -339,6 +342,11 @@ class CpuMeter:
     def catches_up(self, now: float) -> bool:
         """Return whether it was raised a moment ago, so that its usage does not show yet what its queue needs."""
         return now - self._granted_at < WINDOW_S
+
+    def has_usual_burst(self, now: float) -> bool:
+        """Return whether it has recurring bursts, and its present work is no more than one of them."""
+        used_in_window_us = (self.used_us or 0) - self._used_before_window_us
+        return self._bursts.explain(used_in_window_us, now)
 
     def threads(self, now: float) -> int:
         """Return how many of its threads run or wait at the same time, now or when it was last held back."""

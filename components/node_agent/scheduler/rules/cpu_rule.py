@@ -8,7 +8,8 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
    recent period. If it never gets to sleep, the time that it waits for a processor counts as usage. Against a
-   burst, it keeps the room for its own bursts, up to an even share. Lenders follow, with their unused baselines.
+   burst, it keeps the room for its own bursts, up to an even share. A queue counts as such a burst only while
+   both have recurring bursts, and it is no larger than those. Lenders follow, with their unused baselines.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
    that it needs, and a quarter of their limits at a time. If that does not add a tenth to its limit, or if its
@@ -36,7 +37,6 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from components.capacity.steps import one_step_up
-from components.node_agent.scheduler.meters.bursts import LONGEST_BURST_S
 from components.node_agent.scheduler.meters.cpu_meter import LASTS_S, THREAD, Usage
 from components.node_agent.scheduler.permit import WORTHWHILE_SHARE, ContainerPermit, Rank
 from components.node_agent.scheduler.plan import CPU, CpuRole
@@ -75,6 +75,8 @@ class Party(NamedTuple):
     borrows: bool = False
     by_action: bool = False
     """Whether its raise is an action. It then takes no small steps."""
+    has_usual_burst: bool = False
+    """Whether the container that asks does no more work than in one of its recurring bursts."""
     peak: int = 0
     """What its peaks need, if it is a service."""
     lowest: int | None = None
@@ -285,7 +287,7 @@ class _Keeping:
             return True
         # A neighbour of the same or a higher rank would take this CPU back at its next burst, making both late.
         would_take_back = usage.has_only_bursts and neighbour.rank >= self._taker.rank
-        return would_take_back and self._shortage.throttled_s < LONGEST_BURST_S
+        return would_take_back and self._taker.has_usual_burst
 
 
 def _kept(neighbour: Party, target: int, sources: Sequence[_Source]) -> int:

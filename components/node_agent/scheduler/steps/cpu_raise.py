@@ -51,6 +51,7 @@ def raise_cpu(look: Look, run: Run, shortage: Shortage, wanted: int, rule: Rule)
     taker = Party.of(member, shortage.limit, member.cpu.floor or 0)
     # Without `by_action`, the watcher writes this raise itself, which makes it an instant raise.
     taker = taker._replace(by_action=rule is Rule.NEED or member.raises_cpu_by_action)
+    taker = taker._replace(has_usual_burst=run.cpu.has_usual_burst(look.now))
     request = _Request(run, taker, shortage, wanted, rule)
     if request.is_of_service:
         cpu.short_at[taker.rank] = look.now
