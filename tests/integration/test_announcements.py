@@ -236,9 +236,11 @@ def with_raised_neighbour(web, labels, *, goes_on):
     return car
 
 
-def test_on_a_full_node_it_gets_a_neighbours_unused_raise(web):
+@pytest.mark.parametrize("cpu", [800, 1000], ids=["half of the node", "most of it"])
+def test_on_a_full_node_it_gets_a_neighbours_unused_raise(web, cpu):
     car = with_raised_neighbour(web, THRESHOLD, goes_on=False)
-    assert announce(car, cpu=800).granted
+    assert announce(car, cpu=cpu).granted
+    assert car.cpu("web") >= 1.25 * cpu
     assert car.cpu("web") + car.cpu("other") <= 1800
 
 

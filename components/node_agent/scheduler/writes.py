@@ -49,6 +49,8 @@ class Shortage(NamedTuple):
     """Whether its queue counts as a peak. It does so after half a second, or at once if its load has jumped."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
+    is_announced: bool = False
+    """Whether its application has announced a peak, which has not begun yet."""
 
 
 class AssumedMemory(NamedTuple):

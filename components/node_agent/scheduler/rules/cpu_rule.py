@@ -138,10 +138,12 @@ def smallest_worthwhile_limit(limit: int) -> int:
 
 def shortage_of_need(limit: int, need: int, kind: str | None) -> Shortage:
     """Return a need of the permit as a shortage. Its kind is the evidence, as the container may not be watched."""
-    has_queue = kind not in (None, NeedKind.ANNOUNCED)
+    is_announced = kind == NeedKind.ANNOUNCED
+    has_queue = kind is not None and not is_announced
     return Shortage(
         limit=limit,
-        usage=limit,
+        # An announcement says what will be used, so an idle neighbour does not keep as much slack as the raise.
+        usage=need if is_announced else limit,
         throttled_ms=0,
         has_queue=has_queue,
         reach=need,
@@ -149,6 +151,7 @@ def shortage_of_need(limit: int, need: int, kind: str | None) -> Shortage:
         is_throttled=has_queue,
         throttled_s=LASTS_S if has_queue else 0.0,
         lasts=has_queue,
+        is_announced=is_announced,
     )
 
 
@@ -281,7 +284,7 @@ class _Keeping:
 
     def _is_mere_burst(self, neighbour: Party, usage: Usage) -> bool:
         """Return whether this neighbour treats the taker's shortage as a burst."""
-        if self._shortage.is_guess:
+        if self._shortage.is_guess or self._shortage.is_announced:
             return False
         if not self._shortage.has_queue:
             return True
