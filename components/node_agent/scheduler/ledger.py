@@ -41,6 +41,8 @@ class Ledger:
         self.rule = rule
         self.changes: list[Change] = []
         """The moves that the watcher is to write, in their order."""
+        self.margin_share = 1.0
+        """The share of its margin that a container keeps when its memory is taken."""
         self._usages: dict[str, int | None] = {}
 
         look.readings.require([SHARED_STATE, (name, only)] if only else self._requests_for_whole_node())
@@ -221,7 +223,7 @@ class Ledger:
         assumed = None
         if self.name == MEMORY and change.after < change.before:
             meter = self.look.state.runs[change.container_id].memory
-            assumed = AssumedMemory(meter.used, memory_rule.margin(meter))
+            assumed = AssumedMemory(meter.used, self.margin_share * memory_rule.margin(meter))
         self.look.writes.append(SetLimit(change, self.rule, evidence, assumed, shortage))
 
     def write_as_room(self, gainer: str | None) -> None:

@@ -47,7 +47,7 @@ def measure_memory(look: Look, run: Run) -> None:
         state.shortest_period_s = None
 
 
-def memory_kept(look: Look, container_id: str) -> int | None:
+def memory_kept(look: Look, container_id: str, margin_share: float = 1.0) -> int | None:
     """Measure a container's memory, and return the lowest limit that is safe. None means that it gives nothing."""
     run = look.state.runs.get(container_id)
     if run is None or not (run.member.memory.maximum or run.member.memory.has_details):
@@ -57,7 +57,7 @@ def memory_kept(look: Look, container_id: str) -> int | None:
         measure_memory(look, run)
     except UnreadableError:
         return None
-    return memory_rule.lowest_safe_limit(run.memory)
+    return memory_rule.lowest_safe_limit(run.memory, margin_share)
 
 
 def cpu_usage(look: Look, container_id: str) -> Usage | None:

@@ -65,7 +65,7 @@ class Reallocation:
     def kept_by(self, container_id: str) -> int | None:
         """Return the lowest limit that a container can do with now, or None if it can give nothing."""
         if self._name == MEMORY:
-            return measuring.memory_kept(self._look, container_id)
+            return measuring.memory_kept(self._look, container_id, self.ledger.margin_share)
         return measuring.cpu_kept(self._look, container_id)
 
     def awaits_preallocation(self) -> bool:

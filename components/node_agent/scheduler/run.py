@@ -39,6 +39,8 @@ class Run:
         self.total_at_reading: float | None = None
         self.resident_at_reading = 0.0
         """Its resident memory at the last reading. That value holds while its total is `total_at_reading`."""
+        self.has_given_margin = False
+        """Whether a neighbour's need has taken a part of its margin, which has not come back yet."""
         self.early_return = EarlyReturn()
         self.awaited: AwaitedRaise | None = None
         self.applied_start_limits: set[int] = set()

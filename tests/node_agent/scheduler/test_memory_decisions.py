@@ -15,6 +15,11 @@ def peak(**fields):
     return Container(used=50, then_used=60, **fields)
 
 
+def at_its_margin(**fields):
+    """It has stopped growing, and has given all but its margin."""
+    return Container(memory=122, used=110, **fields)
+
+
 def with_range(**fields):
     return {"ranges": {MEMORY: fields}}
 
@@ -41,10 +46,41 @@ TABLE = {
         ["app 64 > 74", "other 100 > 88", "app 74 > 86", "refuse app at 110 by NODE"],
     ),
     "a neighbour keeps its usage and a margin": (
-        {"app": peak(), "other": Container(memory=200, used=180)},
+        {"app": peak(), "other": Container(memory=200, used=175)},
         {"memory": 264},
-        ["other 200 > 192", "app 64 > 72", "refuse app at 72 by NODE"],
+        ["other 200 > 187", "app 64 > 77", "refuse app at 77 by NODE"],
     ),
+    "a need that is about to kill takes a third of the neighbours' margins": (
+        {"app": Container(used=51, then_used=60), "a": at_its_margin(), "b": at_its_margin()},
+        {"memory": 64 + 2 * 122},
+        ["a 122 > 118", "b 122 > 118", "app 64 > 72", "refuse app at 72 by NODE"],
+    ),
+    "it takes a second third if the first leaves it too little, but never the last": (
+        {"app": peak(), "other": at_its_margin()},
+        {"memory": 64 + 122},
+        ["other 122 > 118", "app 64 > 68", "other 118 > 114", "app 68 > 72", "refuse app at 72 by NODE"],
+    ),
+    "a slow need that is not about to kill yet takes no margin": (
+        {"app": Container(used=55, then_used=57), "other": at_its_margin()},
+        {"memory": 64 + 122},
+        ["refuse app at 64 by NODE"],
+    ),
+    "a higher priority keeps its whole margin": (
+        {"app": peak(), "other": at_its_margin(terms={"priority": 51})},
+        {"memory": 64 + 122},
+        ["refuse app at 64 by NODE"],
+    ),
+    "a service keeps its whole margin against a background job": (
+        {"job": peak(terms={"most_borrowed": 1000, "cpu_role": "job"}), "other": at_its_margin()},
+        {"memory": 64 + 122},
+        ["refuse job at 64 by NODE"],
+    ),
+    "a container with a third of its margin left is raised before it has used that up": (
+        {"app": Container(memory=404, used=400, then_used=402)},
+        {},
+        ["app 404 > 808"],
+    ),
+    "but not for the jitter of its usage": ({"app": Container(memory=404, used=400, then_used=401)}, {}, []),
     "a raise that was just made gives what it does not use, even to a lower priority": (
         {"high": peak(), "low": peak(terms={"priority": 10})},
         {"memory": 192},

@@ -25,13 +25,43 @@ def test_the_largest_surplus_gives_and_only_for_the_need():
 
 
 @pytest.mark.parametrize(
-    ("used", "unwritten", "keeps"), [(10, 0, 64), (130, 0, 142), (130, 40, 182), (250, 0, 256)]
+    ("used", "unwritten", "keeps"), [(10, 0, 64), (130, 0, 134), (130, 40, 174), (253, 0, 256)]
 )
-def test_a_donor_keeps_its_floor_and_its_usage_with_a_margin(used, unwritten, keeps):
+def test_a_donor_keeps_its_floor_and_its_usage_with_a_third_of_its_margin(used, unwritten, keeps):
     node = full_node(donor=used)
     node.cgroups["donor"].unwritten = unwritten
     assert not node.grow("app", 300, 200)
     assert node.limits(MEMORY) == {"app": 320 - keeps, "donor": keeps}
+
+
+def nearly_full_node():
+    """Three donors rest at 130 MiB. `app` has grown to 412 MiB, which fits only because they gave margins."""
+    node = full_node(a=130, b=130, c=130)
+    node.members["app"]["most"] = {MEMORY: 1024}
+    node.install()
+    assert node.grow("app", 412, 400)
+    assert max(node.limits(MEMORY)[name] for name in "abc") < 130 + 12
+    return node
+
+
+@pytest.mark.parametrize("donor", ["a", "b", "c"])
+def test_a_donor_that_has_given_its_margin_grows_again_and_is_not_killed_instead(donor):
+    node = nearly_full_node()
+    assert node.grow(donor, 142, 200)
+
+
+def test_donors_get_their_margins_back_when_the_peak_has_ended():
+    node = nearly_full_node()
+    node.watcher.take_refusals()
+    node.run(2)
+    changes = len(node.reports)
+    node.run(2)
+    assert len(node.reports) == changes, "margins do not move to and fro"
+    assert not node.watcher.take_refusals(), "a donor that does not grow is refused nothing"
+
+    node.cgroups["app"].used = 10
+    node.run(0.6)
+    assert [node.limits(MEMORY)[name] for name in "abc"] == [142, 142, 142]
 
 
 def test_the_decrease_of_a_donor_whose_counters_show_no_usage_is_reported():

@@ -72,7 +72,7 @@ def test_in_an_overcommitted_pod_a_raise_gets_what_the_members_really_leave_but_
     assert node.grow("app", 120, 100)
     assert not node.grow("map", 250, 100)
     limits = node.limits(MEMORY)
-    assert limits["app"] >= 120 + 12
+    assert limits["app"] == 120 + 4, "it keeps a third of its margin"
     assert limits["app"] + limits["map"] == 300 - 36
 
 

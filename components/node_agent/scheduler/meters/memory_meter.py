@@ -26,6 +26,8 @@ RECENT_S: Final = 0.1
 GROWN_SHARE: Final = 0.02
 GROWN_MIB: Final = 4
 """Usage has grown when it exceeds an earlier level by that share of the limit, or by this amount."""
+LEAST_GROWN_MIB: Final = 1
+"""Close to the limit, half of the room above that level suffices, but no less than this amount."""
 STEPS_MAX: Final = 16
 HIGHEST_S: Final = 5.0
 """The highest usage is remembered for this long. Usage that drops and returns to it cannot outgrow the limit."""
@@ -105,7 +107,8 @@ class MemoryMeter:
     @property
     def has_grown(self) -> bool:
         """Whether the usage is clearly above its lowest level since the limit last decreased."""
-        return self._is_clearly_above(self._lowest)
+        half_of_room = max(LEAST_GROWN_MIB, (self.limit - self._lowest) / 2)
+        return self._is_clearly_above(self._lowest) or self.used >= self._lowest + half_of_room
 
     @property
     def has_recent_high(self) -> bool:

@@ -9,10 +9,13 @@
    surplus first. They give for the need alone, and only preallocation goes for the multiplication too.
    Lenders come last. That takes an action, so they are proposed to give for the whole multiplication.
    They also give when the limits and the floors exceed the node, as after the start of a new container.
-4. Needs that arise at the same moment are served by priority.
-5. Nothing else returns early. A limit is divided by `factor` when the result has sufficed for `restore_after_s`.
+4. A need that is about to kill outranks the margins of the same and lower ranks. That is so if the container is
+   still within 40 ms or 4 MiB of its limit. They then give a third of their margins, so that it has its own. If
+   that leaves it less than two thirds, they give a second third. They get their margins back when there is room.
+5. Needs that arise at the same moment are served by priority.
+6. Nothing else returns early. A limit is divided by `factor` when the result has sufficed for `restore_after_s`.
 
-`room.py` has the order of rule 3, which `steps/memory_raise.py` applies. `steps/looking.py` sorts for rule 4.
+`room.py` has the order of rule 3. `steps/memory_raise.py` applies rules 3 and 4, and `steps/looking.py` rule 5.
 """
 
 import math
@@ -29,6 +32,8 @@ LOOKAHEAD_EACH_S: Final = 0.0002
 """A raise reads every limit of the node, and may first wait while the agent stores a plan of all containers."""
 MIN_MARGIN_MIB: Final = 12
 """A program that was at rest can fill about this much before its next reading."""
+LAST_MIB: Final = 4
+"""This is the last third of that margin, which no neighbour gets."""
 ROOM_SHARE: Final = 1 / 8
 """A growing container is raised when less than this share of its limit is left."""
 
@@ -43,15 +48,27 @@ class MemoryNeed(NamedTuple):
     evidence: Evidence
 
 
+class MarginShares(NamedTuple):
+    """One round of rule 4, in shares of each container's own margin."""
+
+    taker: float
+    """The container in need takes until it has this much."""
+    neighbours: float
+    """Each neighbour keeps at least this much."""
+
+
+MARGIN_ROUNDS: Final = (MarginShares(taker=1, neighbours=2 / 3), MarginShares(taker=2 / 3, neighbours=1 / 3))
+
+
 def margin(meter: MemoryMeter) -> float:
     """Return the margin of rule 1."""
     return max(MIN_MARGIN_MIB, LOOKAHEAD_S * meter.rate)
 
 
-def lowest_safe_limit(meter: MemoryMeter) -> int:
-    """Return what a container keeps under rule 1."""
+def lowest_safe_limit(meter: MemoryMeter, margin_share: float = 1.0) -> int:
+    """Return what a container keeps under rule 1, or under rule 4 with a share of its margin."""
     # Cache that is not on disk yet counts, because the kernel may kill for it.
-    return math.ceil(meter.used + meter.unwritten + margin(meter))
+    return math.ceil(meter.used + meter.unwritten + margin_share * margin(meter))
 
 
 def lowest_safe_limit_at_rest(memory: Memory) -> int:
@@ -85,8 +102,13 @@ def need_of(meter: MemoryMeter, factor: float, containers: int, first_raise: int
     return MemoryNeed(max(wanted, first_raise), min(needed, wanted), evidence)
 
 
+def is_about_to_be_killed(meter: MemoryMeter, limit: int) -> bool:
+    """Return whether rule 4 applies to a growing container that can get no more than `limit` under rule 3."""
+    return limit - meter.used < max(LAST_MIB, LOOKAHEAD_S * meter.rate)
+
+
 def step_back(meter: MemoryMeter, floor: int, factor: float, after_s: float, usable_share: float) -> int | None:
-    """Apply rule 5. Return the lower limit that has sufficed for `after_s`, or None if there is none.
+    """Apply rule 6. Return the lower limit that has sufficed for `after_s`, or None if there is none.
 
     A limit suffices while at most `usable_share` of it is used. Call this after each reading, because it also
     keeps the meter's `needed_at` up to date.

@@ -13,7 +13,7 @@ from components.node_agent.scheduler.rules import memory_rule, targets
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.steps import brakes
-from components.node_agent.scheduler.steps.memory_raise import raise_memory
+from components.node_agent.scheduler.steps.memory_raise import raise_memory, return_margin
 from components.node_agent.scheduler.writes import Change, Evidence, SetLimit
 from schemas.limit_status import Rule
 from schemas.proposals import Purpose
@@ -93,7 +93,7 @@ def _lower_to_start_limit(look: Look, run: Run, limit: int, wanted: int) -> None
 
 
 def review_raises(look: Look) -> None:
-    """Read each container that has a memory raise, even if it sleeps, so that the raise can step back."""
+    """Read each container that has a memory raise, even if it sleeps. It may step back, or lack its margin."""
     raised = [run for run in look.state.runs.values() if run.has_memory_raise]
     for batch in batched(raised, REVIEWED_TOGETHER, strict=False):
         look.then(_review_batch, batch)
@@ -106,7 +106,13 @@ def _review_batch(look: Look, runs: Sequence[Run]) -> None:
 
 
 def _review_raise(look: Look, run: Run) -> None:
-    if measuring.memory_kept(look, run.id):
+    safe_limit = measuring.memory_kept(look, run.id)
+    if safe_limit is None:
+        return
+    if run.has_given_margin and safe_limit > run.memory.limit:
+        look.then(return_margin, run, safe_limit)
+    else:
+        run.has_given_margin = False
         _step_back_if_unused(look, run)
 
 

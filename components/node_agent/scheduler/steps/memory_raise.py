@@ -1,12 +1,15 @@
 """Raises a memory limit for a peak. Free memory goes first, and then the neighbours give what the need lacks."""
 
+import math
+from collections.abc import Mapping
+
 from components.capacity.room import Bound
 from components.node_agent.scheduler import notes
 from components.node_agent.scheduler.ledger import Ledger
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.plan import MEMORY
 from components.node_agent.scheduler.reallocation import Reallocation
-from components.node_agent.scheduler.rules import room
+from components.node_agent.scheduler.rules import memory_rule, room
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.rules.proposals import STANDS_S
 from components.node_agent.scheduler.rules.refusals import refusal_of
@@ -40,12 +43,27 @@ def _raise_unless_held(look: Look, run: Run, need: MemoryNeed, rule: Rule, may_s
     limit = ledger.limit(run.id)
     if not limit:
         return
-    _MemoryRaise(ledger, run.id, limit, need).plan()
+    _MemoryRaise(ledger, run, limit, need).plan()
+    _write_changes(ledger, run, need)
+
+
+def return_margin(look: Look, run: Run, safe_limit: int) -> None:
+    """Give a container back the margin that a neighbour's need has taken, as far as memory is free or unused."""
+    ledger = Ledger(look, MEMORY, Rule.MEMORY_PEAK)
+    limit = ledger.limit(run.id)
+    if not limit or ledger.is_claimed(run.id):
+        return
+    need = MemoryNeed(safe_limit, safe_limit, Evidence())
+    _MemoryRaise(ledger, run, limit, need).plan_without_urgency()
+    _write_changes(ledger, run, need)
+
+
+def _write_changes(ledger: Ledger, run: Run, need: MemoryNeed) -> None:
     for change in ledger.changes:
         evidence = (
             need.evidence.copy() if change.container_id == run.id else Evidence(for_workload=run.member.name)
         )
-        if rule is Rule.START_LIMIT:
+        if ledger.rule is Rule.START_LIMIT:
             evidence["carried_over"] = True
         ledger.write(change, evidence)
 
@@ -67,15 +85,17 @@ def _remember_raise(look: Look, run: Run, need: MemoryNeed) -> None:
 class _MemoryRaise:
     """Plans the moves for one need. After each source, the container gets what fits so far."""
 
-    def __init__(self, ledger: Ledger, container_id: str, limit: int, need: MemoryNeed) -> None:
-        budget = ledger.planned_budget(container_id)
+    def __init__(self, ledger: Ledger, run: Run, limit: int, need: MemoryNeed) -> None:
+        budget = ledger.planned_budget(run.id)
         self._ledger = ledger
-        self._id = container_id
+        self._id = run.id
+        self._member = budget.members[run.id]
+        self._meter = run.memory
         self._need = need
         self._limit = limit
         """The container's limit after the moves so far."""
-        self._allocated = budget.allocated[container_id]
-        self._wanted = budget.permitted(container_id, need.wanted)
+        self._allocated = budget.allocated[run.id]
+        self._wanted = budget.permitted(run.id, need.wanted)
         self._neighbours = Reallocation(ledger, ledger.within_host(budget, self._wanted - limit))
 
     def plan(self) -> None:
@@ -84,9 +104,8 @@ class _MemoryRaise:
         if self._raise_to_what_fits() >= self._need.wanted:
             return
 
-        priority = self._neighbours.budget.members[self._id].priority
-        holders = self._neighbours.holders(self._id, priority)
-        offers = room.offers(MEMORY, holders, priority)
+        holders = self._neighbours.holders(self._id, self._member.priority)
+        offers = room.offers(MEMORY, holders, self._member.priority)
         at_once = [offer for offer in offers if _is_written(holders[offer.container_id], offer)]
         by_action = [offer for offer in offers if not _is_written(holders[offer.container_id], offer)]
 
@@ -98,6 +117,8 @@ class _MemoryRaise:
         # Other unused memory goes only for what the container needs now.
         if self._need.needed > self._limit:
             self._take_at_once(min(self._need.needed, self._wanted), at_once)
+            if memory_rule.is_about_to_be_killed(self._meter, self._limit):
+                self._take_margins()
 
         # An action takes a while, so those who need one give for the whole raise, and not only for its first part.
         if by_action:
@@ -108,6 +129,31 @@ class _MemoryRaise:
 
         if self._limit < self._need.wanted:
             self._refuse(at_once)
+
+    def plan_without_urgency(self) -> None:
+        """Tap only free and unused memory. Nobody is refused, because the container does not grow."""
+        if self._raise_to_what_fits() < self._wanted:
+            holders = self._neighbours.holders(self._id, self._member.priority)
+            self._take_at_once(self._wanted, self._written_offers(holders))
+
+    def _take_margins(self) -> None:
+        """Apply rule 4 of `rules/memory_rule.py`."""
+        for shares in memory_rule.MARGIN_ROUNDS:
+            limit = min(self._wanted, math.ceil(self._meter.used + shares.taker * memory_rule.margin(self._meter)))
+            if limit <= self._limit:
+                return
+            self._ledger.margin_share = shares.neighbours
+            holders = self._neighbours.holders(self._id, self._member.priority)
+            outranked = {
+                container_id: holder
+                for container_id, holder in holders.items()
+                if holder.member.rank <= self._member.rank
+            }
+            self._take_at_once(limit, self._written_offers(outranked))
+
+    def _written_offers(self, holders: Mapping[str, Holder]) -> list[Offer]:
+        offers = room.offers(MEMORY, holders, self._member.priority)
+        return [offer for offer in offers if _is_written(holders[offer.container_id], offer)]
 
     def _take_at_once(self, limit: int, offers: list[Offer]) -> None:
         """Lower neighbours until `limit` fits. Memory that an action is only going to free does not count."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.plan import MEMORY
+from components.node_agent.scheduler.rules import memory_rule
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.state import Report, SchedulerState, Step
 from components.node_agent.scheduler.steps import brakes
@@ -57,6 +58,8 @@ def _note_written(look: Look, write: SetLimit, limit: int) -> None:
 def _note_memory_limit(look: Look, run: Run, write: SetLimit, limit: int) -> None:
     if write.rule is Rule.EARLY_RETURN:
         run.early_return.returned(look.now)
+    if write.assumed and limit < memory_rule.lowest_safe_limit(run.memory):
+        run.has_given_margin = True
     run.memory.set_limit(limit, look.now)
     run.memory_due_at = min(run.memory_due_at, look.now + run.memory_period_s)
     look.state.shortest_period_s = None
