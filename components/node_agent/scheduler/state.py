@@ -40,6 +40,7 @@ class Waited(NamedTuple):
 
     at: float
     container_id: str
+    threads: int
 
 
 @dataclass(slots=True)

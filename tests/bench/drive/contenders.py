@@ -110,7 +110,8 @@ class Contender(StrEnum):
     ) -> dict[str, Any]:
         """The arguments of `programs.program`."""
         if self is Contender.WEIGHTS:
-            return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
+            nearest = min(WEIGHTS, key=lambda listed: abs(listed - priority))
+            return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[nearest]}"]}
         if self is Contender.THROTTLING and "latency_ms" in labels:
             labels["raise_on"] = "throttling"
         labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}

@@ -349,16 +349,31 @@ def test_a_service_gives_to_a_single_thread_only_if_that_no_longer_gets_to_sleep
     assert (low.limits[CPU] < 650) == gives
 
 
-def test_a_job_gives_at_once_to_a_single_thread_that_waits():
-    """Several such services can queue behind each other on one processor, while the job keeps the other."""
+def single_thread_beside_a_job():
     node = small_node()
     job = lend(node, loan=1600, threads=2, least={CPU: 200}, counts_up_to={CPU: 200}, most_borrowed=1600)
     nav = serve(node, "nav", 1000, load=700)
     node.run(3)
     assert job.limits[CPU] == 1600
+    return node, job, nav
+
+
+def test_a_job_gives_at_once_to_a_single_thread_that_waits_and_falls_behind():
+    """Several such services can queue behind each other on one processor, while the job keeps the other."""
+    node, job, nav = single_thread_beside_a_job()
     nav.processor = 0.6
     node.run(0.3)
     assert job.limits[CPU] < 1600
+
+
+def test_what_a_job_gave_for_the_backlog_of_a_single_thread_is_back_within_seconds():
+    node, job, nav = single_thread_beside_a_job()
+    nav.processor = 0.6
+    node.run(0.4)
+    assert job.limits[CPU] < 1000
+    nav.processor = 1.0
+    node.run(6)
+    assert job.limits[CPU] >= 1300
 
 
 @pytest.mark.parametrize(("low_load", "gives"), [(500, False), (750, True)], ids=["with the job", "without it"])

@@ -343,6 +343,11 @@ class CpuMeter:
         """Return whether it was raised a moment ago, so that its usage does not show yet what its queue needs."""
         return now - self._granted_at < WINDOW_S
 
+    def has_backlog(self, now: float) -> bool:
+        """Return whether it does not get to sleep, or its present limit has throttled it a moment ago."""
+        is_throttled = self._throttled_at > max(now - LASTS_S, self._ignores_throttling_until)
+        return is_throttled or self.pressure.awake_s(now) > 0
+
     def has_usual_burst(self, now: float) -> bool:
         """Return whether it has recurring bursts, and its present work is no more than one of them."""
         used_in_window_us = (self.used_us or 0) - self._used_before_window_us

@@ -18,11 +18,11 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
-   processors is idle. If it runs several threads, or has not got to sleep for half a second, they also give for
-   its raise, since they have borrowed the CPU that counts as free. The other lower ranks then follow if it waits
-   long, and the processors are full even without the background jobs. For a single thread, they need not be the
-   only cause of that waiting, but they give no more at a time than its limit lets it gain. What they all gave
-   comes back gradually.
+   processors is idle. For a single thread they do so only while it has a backlog. If it runs several threads, or
+   has not got to sleep for half a second, they also give for its raise, since they have borrowed the CPU that
+   counts as free. The other lower ranks then follow if it waits long, and the processors are full even without
+   the background jobs. For a single thread, they need not be the only cause of that waiting, but they give no
+   more at a time than its limit lets it gain. What they all gave comes back gradually.
 6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
@@ -60,6 +60,8 @@ RELIEVED_SHARE: Final = 0.8
 """The lower ranks give until the processors are this busy. Just below full, the next request would wait again."""
 RETURN_PER_S: Final = 0.01
 """With each second in which no higher rank has waited, the lower ranks may fill this much more of the node."""
+QUICK_RETURN_PER_S: Final = 0.05
+"""The same for background jobs that gave for a single thread, which needed their CPU only for its backlog."""
 
 
 class Party(NamedTuple):
@@ -353,6 +355,14 @@ def weight_protects(threads: int, awake_s: float) -> bool:
     return threads == 1 and awake_s < LASTS_S
 
 
+def needs_idle_processor(threads: int, *, has_backlog: bool) -> bool:
+    """Return whether background jobs give for a service that waits.
+
+    A single thread that sleeps between its requests, and is not throttled, makes up for any wait by itself.
+    """
+    return threads > 1 or has_backlog
+
+
 def hindrance_by_others(threads: int, hindrance: float, donors_share: float) -> float:
     """Return the part of a service's `hindrance` that counts as evidence against the lower ranks.
 
@@ -374,9 +384,15 @@ def above_background(service: Party) -> Party:
     return service._replace(priority=-1)
 
 
-def room_for_lower_ranks(size: float, used: float, calm_s: float = 0.0) -> float:
-    """Return how much more of `size` the lower ranks may use, when a higher one last waited `calm_s` ago."""
-    return size * (RELIEVED_SHARE + RETURN_PER_S * calm_s) - used
+def returned_share(calm_s: float, waiting_threads: int, *, is_background: bool) -> float:
+    """Return the share of the processors that has come back, when a higher rank last waited `calm_s` ago."""
+    is_quick = is_background and waiting_threads == 1
+    return calm_s * (QUICK_RETURN_PER_S if is_quick else RETURN_PER_S)
+
+
+def room_for_lower_ranks(size: float, used: float, returned: float = 0.0) -> float:
+    """Return how much more of `size` the lower ranks may use, when the share `returned` has come back."""
+    return size * (RELIEVED_SHARE + returned) - used
 
 
 def relief(

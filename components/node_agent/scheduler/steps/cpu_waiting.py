@@ -99,7 +99,8 @@ def relieve(look: Look, service: Run, is_guarded: bool) -> None:
 
     taker = Party.of(service.member)
     usages = _usages(look, PEAK_S, unhindered={service.id})
-    look.then(_lower_if_full, service, cpu_rule.above_background(taker), usages, math.inf)
+    if cpu_rule.needs_idle_processor(threads, has_backlog=meter.has_backlog(now)):
+        look.then(_lower_if_full, service, cpu_rule.above_background(taker), usages, math.inf)
 
     # The other lower ranks follow only if the waiting costs the service much of its work.
     own_usage = meter.recent_usage(now, PEAK_S)
@@ -134,7 +135,7 @@ def _lower_if_full(look: Look, service: Run, taker: Party, usages: _Usages, max_
         part: load for part, load in _loads(look, usages, processors).items() if is_full(load.used / load.size)
     }
     if full or (taker.rank, processors) in cpu.waited:
-        cpu.waited[taker.rank, processors] = Waited(look.now, service.id)
+        cpu.waited[taker.rank, processors] = Waited(look.now, service.id, service.cpu.threads(look.now))
     if not full:
         return
     excesses = {}
@@ -194,8 +195,8 @@ def room_for(look: Look, run: Run) -> Room:
     if not run.member.borrows:
         usages = _without_background(look, usages)
     loads = _loads(look, usages, processors | cpu.runs_on[waiting.id]).values()
-    calm_s = look.now - last.at
-    return Room(min(cpu_rule.room_for_lower_ranks(load.size, load.used, calm_s) for load in loads), waiting)
+    returned = cpu_rule.returned_share(look.now - last.at, last.threads, is_background=run.member.borrows)
+    return Room(min(cpu_rule.room_for_lower_ranks(load.size, load.used, returned) for load in loads), waiting)
 
 
 # How full the processors are.
