@@ -6233,6 +6233,11 @@ components:
               $ref: '#/components/schemas/Amount'
           type: object
           description: what the largest holds yield to automatic raises of running workloads; needs a watcher
+        for_starts:
+          description: 'what the automatic raise of a stopped container can get: the free capacity, what running containers
+            would give, and `yielding`; absent: all containers run'
+          allOf:
+          - $ref: '#/components/schemas/Amount'
         host_usage:
           maximum: 9007199254740992
           minimum: 0

@@ -2,8 +2,7 @@
 
     available = total × overcommit − reserved − allocated
 
-ResourceManager applies it to its ledger, and publishes the result. PolicyManager applies it to the changes that it
-plans, and the screens apply it to what is published.
+ResourceManager applies it to its ledger, and publishes the result. PolicyManager and the screens only read that.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -83,10 +82,10 @@ def holds_capacity(desired: Limits | None) -> bool:
     return desired is not None and any(map(desired.number, ROOMS))
 
 
-def reclaimable(preallocated: Amount | None, unused_cpu: int | None, unused_memory: int | None = None) -> Amount:
+def reclaimable(preallocated: Amount | None, unused_cpu: int | None) -> Amount:
     """Return what a workload gives up on request."""
     # What is unused may be its preallocation, so the two are not added.
-    return (preallocated or Amount()).larger(Amount(cpu=unused_cpu or 0, memory=unused_memory or 0))
+    return (preallocated or Amount()).larger(Amount(cpu=unused_cpu or 0))
 
 
 def allocation(kind: Kind, limits: Iterable[int], cpu_baseline: int | None, granted: Iterable[int] = ()) -> int:

@@ -282,6 +282,11 @@ class ProcessorSet(Frozen):
     )
 
 
+def reservation_of(workload: str, action_id: str) -> str:
+    """Return the entry of an action in a capacity's `reservations`."""
+    return f"{workload} {action_id}"
+
+
 class NodeCapacity(Message):
     """The capacity of one node: available = total × overcommit − allocated − reserved, never below 0."""
 
@@ -305,6 +310,11 @@ class NodeCapacity(Message):
         None,
         max_length=HOLDS_MAX,
         description="what the largest holds yield to automatic raises of running workloads; needs a watcher",
+    )
+    for_starts: Amount | None = Field(
+        None,
+        description="what the automatic raise of a stopped container can get: the free capacity, what running "
+        "containers would give, and `yielding`; absent: all containers run",
     )
     host_usage: Count | None = Field(
         None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"

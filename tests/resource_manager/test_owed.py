@@ -2,7 +2,8 @@
 
 import pytest
 
-from schemas.limits import Limits
+from schemas.limits import Amount, Limits
+from schemas.messages.allocation import WorkloadDemand
 from schemas.messages.instant import (
     CpuBounds,
     InstantBounds,
@@ -27,7 +28,8 @@ def owed(bench, *workloads, **asked):
 def states(bench, name, in_force, lowest, boot_id=None, **others):
     """The agent says that it would lower a limit to `lowest` for a manual action."""
     fields = {"workload_id": name, "runtime_id": f"{name}-id-1", "limit": "cpu_limit", "condition": "STEADY"}
-    status = LimitStatus(in_force=in_force, lowest_safe=in_force, lowest_for_manual=lowest, **fields | others)
+    fields |= {"in_force": in_force, "lowest_safe": in_force, "lowest_for_manual": lowest}
+    status = LimitStatus(**fields | others)
     bench.deliver(NodeLimits(node=NODE, boot_id=boot_id or bench.boot_id, limits=[status]))
 
 
@@ -104,6 +106,35 @@ def test_a_stopped_neighbour_gives_its_raise_but_not_its_baseline(bench, limit, 
     bench.scaled("a-1", "nav", cpu_limit=5000)
     bench.snapshot(container("cam"), container("nav", 5000, 2048, running=False, exit_code=137, oom_killed=True))
     assert bool(owed(bench, cam=cpu(limit))) == is_owed
+
+
+def test_the_capacity_says_what_a_stopped_container_can_get(bench):
+    bench.purpose = {"manual": False}
+    bench.scaled("a-1", "nav", cpu_limit=5000, memory_limit=4096)
+    assert bench.capacity().for_starts is None
+
+    bench.snapshot(container("cam", running=False, exit_code=137, oom_killed=True), container("nav", 5000, 4096))
+    free = bench.capacity().available
+    assert bench.capacity().for_starts == free
+
+    states(bench, "nav", 5000, 4000)
+    assert bench.capacity().for_starts == free + Amount(cpu=1000)
+    states(bench, "nav", 4096, 1000, limit="memory_limit", lowest_safe=3000)
+    assert bench.capacity().for_starts == free + Amount(memory=1096)
+
+
+def test_a_stopped_container_cannot_count_on_the_baseline_of_a_lender(bench):
+    bench.snapshot(container("cam", running=False, exit_code=137, oom_killed=True), container("nav", 3000, 2048))
+    states(bench, "nav", 3000, 500)
+    assert bench.capacity().for_starts == bench.capacity().available
+
+
+def test_a_stopped_container_can_get_the_preallocation_of_a_neighbour(bench):
+    bench.snapshot(container("cam", running=False, exit_code=137, oom_killed=True), container("nav", 3000, 2048))
+    limits = {"baseline": Limits(memory_limit=1024), "demand": Limits(), "given": Limits(memory_limit=2048)}
+    plan = {"priority": 50, "extra": Amount(), "preallocated": Amount(memory=1024), **limits}
+    bench.deliver(WorkloadDemand(node=NODE, workload_id="nav", **plan))
+    assert bench.capacity().for_starts == bench.capacity().available + Amount(memory=1024)
 
 
 @pytest.mark.parametrize(("manual", "least"), [(True, 3500), (False, 2000)])

@@ -64,13 +64,9 @@ def settle(state: PolicyState, node: Node, work: Work, *, informed: bool) -> lis
     cached = plan_cache.still_valid(node, cached, node_inputs) if informed else {}
     uncached = [workload for workload in node.workloads.values() if workload not in cached]
     involved = _update_involved(state, uncached, work)
-    plans = [plan_for(node, workload, facts) for workload, facts in involved.items()]
-
-    for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
-        _note_answers(plan, work)
-        waits = plan.awaits_node if plan.facts.record.pending_event_id else _weight_waits(node, plan)
-        if not (plan.workload.actions or waits):
-            _open_next_action(state, plan, work)
+    drafts = [plan_for(node, workload, facts) for workload, facts in involved.items()]
+    drafts.sort(key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority))
+    plans = [_carry_out(state, node, draft, work) for draft in drafts]
 
     all_plans = [*plans, *cached.values()]
     _record_reasons(node, all_plans, work)
@@ -79,6 +75,18 @@ def settle(state: PolicyState, node: Node, work: Work, *, informed: bool) -> lis
         if cached:
             state.cached_plans[node.name] = cached
     return all_plans
+
+
+def _carry_out(state: PolicyState, node: Node, plan: WorkloadPlan, work: Work) -> WorkloadPlan:
+    """Open a plan's next action, unless that has to wait. Return the plan that was followed."""
+    if plan.workload.asked_at is not None and work.change.begins:
+        # Several raises may have waited for the same free capacity, and an earlier one has just taken it.
+        plan = plan_for(node, plan.workload, plan.facts)
+    _note_answers(plan, work)
+    waits = plan.awaits_node if plan.facts.record.pending_event_id else _weight_waits(node, plan)
+    if not (plan.workload.actions or waits):
+        _open_next_action(state, plan, work)
+    return plan
 
 
 def _note_answers(plan: WorkloadPlan, work: Work) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from components.capacity.arithmetic import allocation, kept_for_host, margin, reclaimable, usable
+from components.capacity.arithmetic import allocation, margin, usable
 from components.capacity.processor_sets import UNKNOWN, is_bound, is_confined, processors_of, sets_of, shared_of
 from components.capacity.room import Bound, overlap
 from components.policy_manager.inputs.facts import Neighbourhood
@@ -32,7 +32,7 @@ from schemas.messages.instant import (
     PermitStatus,
     Proposal,
 )
-from schemas.messages.resources import NodeCapacity, ProcessorSet
+from schemas.messages.resources import NodeCapacity, ProcessorSet, reservation_of
 from schemas.messages.scaling import NodeLoans
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
@@ -138,21 +138,25 @@ class Node:
                 return refusal
         return None
 
-    def free_for(self, workload: Workload, name: str) -> int | None:
-        """Return the free capacity that ResourceManager has published for a limit.
+    def has_free(self, workload: Workload, name: str, more: int) -> bool:
+        """Return whether the free capacity that ResourceManager has published covers a raise by `more`.
 
-        It is None for a workload in a limited pod or set of processors, where only the agent knows what is left.
+        That figure says nothing about a limited pod or set of processors. It is also outdated while it does not
+        count all open raises.
         """
-        if self.capacity is None or name not in ROOMS:
-            return LARGEST_QUANTITY
+        capacity = self.capacity
+        if capacity is None or name not in ROOMS:
+            return True
         if any(parent.limits.number(name) for parent in workload.parents):
-            return None
+            return False
         if name == CPU_LIMIT and any(is_confined(runs_on(workload), cpus) for cpus in self.sets()):
-            return None
-        # The published capacity may not count the open raises yet.
-        coming = sum(other.raises(name) for other in self.workloads.values())
-        free = ROOMS[name].room(self.capacity.available.less(margin(self.capacity)))
-        return free - coming
+            return False
+        is_up_to_date = all(
+            reservation_of(other.name, action.action_id) in capacity.reservations
+            for other in self.workloads.values()
+            for action in other.open_raises(name)
+        )
+        return is_up_to_date and more <= ROOMS[name].room(capacity.available.less(margin(capacity)))
 
     def others_hold_extra(self, beside: Workload, name: str) -> bool:
         """Return whether another workload has a raise of this limit, which it may give back."""
@@ -160,20 +164,16 @@ class Node:
             other.is_raised(name) for other in self.workloads.values() if other is not beside and other.runs
         )
 
-    def free_for_start(self, workload: Workload, name: str) -> int:
-        """Return the capacity that a container which does not run can get.
+    def room_for_start(self, workload: Workload, name: str) -> int | None:
+        """Return how much more ResourceManager has for a container that does not run.
 
-        No permit names such a container, so the agent cannot be asked. But it has said what the others would give.
+        It is None until ResourceManager has heard that the container has stopped.
         """
-        if self.capacity is None or name not in ROOMS:
-            return LARGEST_QUANTITY
-        others = [demand for demand in self.demands.values() if demand.workload_id != workload.name]
-        unused = (
-            reclaimable(demand.preallocated, demand.yielding_cpu, demand.reclaimable_memory) for demand in others
-        )
-        holds = (held for holder, held in (self.capacity.yielding or {}).items() if holder != workload.name)
-        room = self.capacity.grantable + sum((*unused, *holds), Amount())
-        return ROOMS[name].room(room.less(self.capacity.allocated + kept_for_host(self.capacity)))
+        capacity = self.capacity
+        if capacity is None or capacity.for_starts is None:
+            return None
+        own_hold = (capacity.yielding or {}).get(workload.name, Amount())
+        return ROOMS[name].room(capacity.for_starts.less(own_hold))
 
     @property
     def awaits_room(self) -> bool:

@@ -358,15 +358,18 @@ class Workload:
         """Whether an action of its own may still have to wait for capacity."""
         return any(action.keeps_room and action_id != self.granted for action_id, action in self.actions.items())
 
-    def raises(self, name: str) -> int:
-        """Return the target of an open action that raises this limit, or 0 if there is none."""
-        real = (
+    def open_raises(self, name: str) -> list[ScalingAction]:
+        """Return the open actions that raise this limit and need capacity for that."""
+        return [
             action
             for action in self.actions.values()
             if not action.dry_run and action.cause.type is not CauseType.LEND
-        )
-        targets = ((action.target.number(name) or 0, action.replaced.number(name) or 0) for action in real)
-        return max((target for target, before in targets if target > before), default=0)
+            if (action.target.number(name) or 0) > (action.replaced.number(name) or 0)
+        ]
+
+    def raises(self, name: str) -> int:
+        """Return the target of an open action that raises this limit, or 0 if there is none."""
+        return max((action.target.number(name) or 0 for action in self.open_raises(name)), default=0)
 
     def generation(self, now: float) -> int:
         """Return the generation on which a new action is based. ResourceManager refuses an outdated action."""

@@ -4,7 +4,8 @@ For each limit of one workload, the first of these rules that applies counts:
 
 1. A limit above what the workload may keep is lowered.
 2. A limit below its floor, or below what an event or an announcement asks for, is raised. If the free capacity
-   does not cover that, the node is asked to make room, and proposes what fits.
+   that ResourceManager has published does not cover that, the node is asked to make room, and proposes what fits.
+   For a container that does not run, ResourceManager has published how much would fit.
 3. Any other proposal of the node is carried out, as far as it lies within the range.
 """
 
@@ -112,15 +113,14 @@ def _raise(
     workload = plan.workload
     limit = plan.facts.limits[name]
     refused = workload.refusals.get(name)
-    free = node.free_for(workload, name)
     was_short = refused is not None and refused.shortage is not None
-    fits = free is not None and wanted[0].limit - limit <= free and not (was_short or facts.refusal(name))
+    fits = node.has_free(workload, name, wanted[0].limit - limit) and not (was_short or facts.refusal(name))
     if name == CPU_LIMIT and facts.borrows:  # its floor is a part of its loan, and takes no capacity
         return _as_move(facts, name, wanted[0]._replace(cause=CauseType.LEND))
     if fits:
         return _as_move(facts, name, wanted[0])
-    if not _is_on_node(workload):
-        return _raise_for_start(node, plan, name, wanted[0])
+    if not _is_on_node(workload) and (room := node.room_for_start(workload, name)) is not None:
+        return _raise_for_start(node, plan, name, wanted[0], room)
     # A floor is asked for first, even if an event needs more.
     part = next((part for part in wanted if part.cause is not CauseType.PERF), wanted[0])
     plan.asks[name] = RoomRequest(part.limit, _need_kind(facts, name, part.cause))
@@ -147,11 +147,11 @@ def _need_kind(facts: Facts, name: str, cause: CauseType) -> NeedKind | None:
     return NeedKind.QUEUE if name == CPU_LIMIT and facts.late and is_saturated and not is_followed else None
 
 
-def _raise_for_start(node: Node, plan: WorkloadPlan, name: str, wanted: LimitChoice) -> Move | None:
+def _raise_for_start(node: Node, plan: WorkloadPlan, name: str, wanted: LimitChoice, room: int) -> Move | None:
     """Return the raise of a container that does not run. The permit's field `owed` makes room for it."""
     limit = plan.facts.limits[name]
     kind = ROOMS[name]
-    attainable = min(wanted.limit, limit + node.free_for_start(plan.workload, name))
+    attainable = min(wanted.limit, limit + room)
     if kind.exceeds(attainable, limit):
         return _as_move(plan.facts, name, wanted._replace(limit=attainable))._replace(waits=True)
     text = f"needs {kind.show(wanted.limit - limit)} {kind.lack}, node {node.name} is full"

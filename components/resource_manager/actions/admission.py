@@ -26,7 +26,6 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.spare import spare_of
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
 from components.runtime.component import Refusal
@@ -98,7 +97,7 @@ def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amou
     for other in work.ledger.workloads_of(asking.node):
         if other.key == asking.key or other.dormant:
             continue
-        spare = spare_of(work, other)
+        spare = work.spare(other)
         preallocated += spare.preallocated
         unused += spare.unused
     return preallocated, unused
@@ -113,7 +112,7 @@ def _freed_by_waiting(work: UnitOfWork, asking: WorkloadRecord, wait_s: float) -
         if work.live.absent.get(other.key, math.inf) < work.now.monotonic + wait_s:
             freed += work.allocated(other)
         else:
-            freed += spare_of(work, other).for_manual
+            freed += work.spare(other).for_manual
     return freed
 
 

@@ -12,7 +12,6 @@ from components.capacity.arithmetic import kept_for_host, margin, usable
 from components.capacity.processor_sets import is_bound
 from components.resource_manager.holding import largest
 from components.resource_manager.records import WorkloadRecord
-from components.resource_manager.spare import spare_of
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit, StatedLimits
 from schemas.enums import Reason
@@ -47,6 +46,7 @@ def on_limits(work: UnitOfWork, message: NodeLimits) -> None:
     """Note what an agent has decided about its limits. A retained message may arrive before its node is known."""
     if message.node in work.live.limits or len(work.live.limits) < NODES_MAX:
         work.live.limits[message.node] = StatedLimits(message.boot_id, message.by_workload())
+        work.follow_spare(message.node)
 
 
 def review(work: UnitOfWork) -> None:
@@ -226,7 +226,7 @@ def _pending_limits(work: UnitOfWork, request: PermitRequest, capacity: NodeCapa
 
 def _spare(work: UnitOfWork, node: str) -> dict[str, Amount]:
     """Return what each workload would give to a manual action."""
-    return {record.name: spare_of(work, record).for_manual for record in work.ledger.workloads_of(node)}
+    return {record.name: work.spare(record).for_manual for record in work.ledger.workloads_of(node)}
 
 
 def _regained(work: UnitOfWork, record: WorkloadRecord) -> Limits:

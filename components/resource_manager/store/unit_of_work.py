@@ -25,6 +25,7 @@ from components.resource_manager.records import (
     replace,
     transition,
 )
+from components.resource_manager.spare import Spare, spare_of_running, spare_of_stopped
 from components.resource_manager.store.ledger import NO_TRIAL, Ledger
 from components.resource_manager.store.volatile import Agent, CachedPolicy, Live
 from components.runtime.component import Instant, Output
@@ -34,7 +35,7 @@ from schemas.limits import SCALED, Amount, Limits, rooms
 from schemas.message import TEXT_MAX, Message
 from schemas.messages.allocation import WorkloadDemand
 from schemas.messages.operations import Notice
-from schemas.messages.resources import Fence, NodeCapacity, ResourceState, credible
+from schemas.messages.resources import Fence, NodeCapacity, ResourceState, credible, reservation_of
 from schemas.topics import Role
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
@@ -55,6 +56,10 @@ def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, int]:
         need = min(need, plan.used_cpu)
     asks_for_more = bool(plan.missed) and (plan.demand.cpu_limit or 0) > baseline
     return asks_for_more, max(0, need - baseline)
+
+
+def _preallocated(plan: WorkloadDemand | None) -> Amount:
+    return (plan and plan.preallocated) or Amount()
 
 
 class UnitOfWork:
@@ -173,6 +178,8 @@ class UnitOfWork:
             self.live.plans[key] = plan
         if _wants_cpu(before) != _wants_cpu(plan):
             self.publish_capacity(key[0])
+        elif _preallocated(before) != _preallocated(plan):
+            self.follow_spare(key[0])
 
     def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = NO_TRIAL) -> NodeCapacity:
         """Return the node's current capacity. `trial` overrides the shares of some workloads."""
@@ -242,6 +249,30 @@ class UnitOfWork:
         rows = self.ledger.active_rows(record.key)
         reclaim = self.policy(record).reclaim
         return hold_of(record, rows, reclaim=reclaim, absent_s=self.rules.absent_hold_s - left_s)
+
+    def spare(self, record: WorkloadRecord) -> Spare:
+        """Return what a workload would give up."""
+        allocated = self.allocated(record)
+        preallocated = _preallocated(self.live.plans.get(record.key))
+        if not record.running:
+            return spare_of_stopped(record, allocated, preallocated, reclaim=self.policy(record).reclaim)
+        stated = self.live.limits.get(record.node)
+        is_of_this_boot = stated is not None and stated.boot_id == self.node(record.node).boot_id
+        return spare_of_running(
+            record, allocated, preallocated, stated.statuses if stated and is_of_this_boot else {}
+        )
+
+    def room_for_starts(self, room: NodeCapacity) -> Amount | None:
+        """Return what the raises of a node's stopped containers can get, or None if all its containers run.
+
+        No permit names such a container, so its agent cannot be asked. But it has said what the others would give.
+        """
+        records = [record for record in self.ledger.workloads_of(room.node) if not record.dormant]
+        if all(record.running for record in records):
+            return None
+        spare = (self.spare(record).for_start for record in records if record.running)
+        given = sum((*spare, *(room.yielding or {}).values()), Amount())
+        return (room.grantable + given).less(room.allocated + kept_for_host(room))
 
     def has_watcher(self, node: str) -> bool:
         """Return whether a node's last permit allows any instant change."""
@@ -320,6 +351,12 @@ class UnitOfWork:
             self.publish_capacity(node)
         return self.out
 
+    def follow_spare(self, name: str) -> None:
+        """Publish a node's capacity again if that depends on what its workloads would give up."""
+        published = self.live.capacities.get(name)
+        if published is not None and published.for_starts is not None:
+            self.publish_capacity(name)
+
     def publish_capacity(self, name: str) -> None:
         """Publish a node's capacity, unless it is unchanged."""
         node = self.node(name)
@@ -327,9 +364,10 @@ class UnitOfWork:
             return
         keys = sorted(key for key in self.ledger.active if key[0] == name)
         rows = (*self.ledger.active_rows(key) for key in keys)
-        listed = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_LISTED))
+        listed = tuple(islice((reservation_of(row.workload, row.action_id) for row in rows), RESERVATIONS_LISTED))
         room = with_sets(self.capacity_with_ceiling(node), self.ledger.workloads_of(name), self.shares(name))
-        room = room.model_copy(update={"reservations": listed, "term": str(self.live.term)})
+        more = {"for_starts": self.room_for_starts(room), "reservations": listed, "term": str(self.live.term)}
+        room = room.model_copy(update=more)
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
             self.send(room)

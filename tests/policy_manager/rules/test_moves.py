@@ -6,7 +6,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEI
 from components.policy_manager.inputs.reported import ForeignAction
 from components.policy_manager.rules.moves import next_moves, plan_for
 from schemas.enums import CauseType
-from schemas.limits import Limits
+from schemas.limits import Amount
 from schemas.messages.instant import Proposal
 from schemas.messages.labels import OwnPolicy
 from schemas.messages.scaling import Cause, ScalingAction
@@ -103,13 +103,49 @@ def test_the_move_for_a_range_or_an_event(given, expected):
     assert cpu_move(plan(**given)) == expected
 
 
-@pytest.mark.parametrize(("free_cpu", "expected"), [(1000, (400, PERF)), (700, None)])
-def test_a_raise_goes_at_once_only_if_it_fits_beside_the_open_raise_of_a_neighbour(free_cpu, expected):
+@pytest.mark.parametrize(
+    ("raised", "counted", "free_cpu", "expected"),
+    [
+        (CPU_LIMIT, ["other a"], 200, (400, PERF)),
+        (CPU_LIMIT, ["other a"], 199, None),
+        (CPU_LIMIT, ["other earlier"], 1000, None),
+        (MEMORY_LIMIT, [], 200, (400, PERF)),
+    ],
+)
+def test_a_raise_goes_at_once_only_if_the_free_capacity_counts_the_open_raises(
+    raised, counted, free_cpu, expected
+):
     known = facts(**ASKS)
     nav, other = workload(limits=known.limits, record=known.record), workload("other")
-    change = {"target": Limits(cpu_limit=600), "before": Limits(cpu_limit=200), "cause": Cause(type=PERF)}
+    change = {"target": {raised: 600}, "before": {raised: 200}, "cause": Cause(type=PERF)}
     other.actions["a"] = ScalingAction(action_id="a", node=other.node, workload_id="other", **change)
-    assert cpu_move(plan_for(node(nav, other, free_cpu=free_cpu, permitted=[bounds()]), nav, known)) == expected
+    shared = node(nav, other, free_cpu=free_cpu, permitted=[bounds()])
+    shared.capacity = shared.capacity.model_copy(update={"reservations": tuple(counted)})
+    made = plan_for(shared, nav, known)
+    assert (cpu_move(made), made.awaits_node) == (expected, expected is None)
+
+
+@table(
+    case("it gets all if there is room", (200, False), for_starts=Amount(memory=500)),
+    case("it gets a part", (130, False), for_starts=Amount(memory=30)),
+    case("it gets nothing on a full node", (None, False), for_starts=Amount()),
+    case(
+        "its own hold is no room for it",
+        (130, False),
+        for_starts=Amount(memory=130),
+        yielding={"nav": Amount(memory=100)},
+    ),
+    case("it waits until ResourceManager knows that it has stopped", (None, True)),
+)
+def test_the_memory_raise_of_a_container_that_does_not_run(given, expected):
+    known = facts(memory=memory_at(100, need=200))
+    nav = workload(limits=known.limits, record=known.record)
+    nav.report = nav.report.model_copy(update={"running": False})
+    full = node(nav)
+    full.capacity = full.capacity.model_copy(update=given)
+    made = plan_for(full, nav, known)
+    move = made.moves.get(MEMORY_LIMIT)
+    assert (move and move.limit, made.awaits_node) == expected
 
 
 @table(
