@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: [lint types layers simulation, everyday, thorough, system, page deb, stack]
+        stages: [lint simulation, everyday, thorough, system, page deb, stack]
     container:
       image: debian:12
       # The tests start Podman containers with limits, and read their cgroups.

@@ -145,7 +145,7 @@ def test_killed_in_the_middle_of_a_call_it_comes_to_its_true_end(place: Place) -
     place.kill_in_the_middle(0, held=True)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.timeout(1200)
 def test_fifty_kills_end_within_three_seconds(place: Place) -> None:
     for number in range(50):
