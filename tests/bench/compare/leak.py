@@ -2,6 +2,9 @@
 
 A third service is large, steady and healthy. All three have one label, so none has a higher priority. The variants
 say which comes first, because the first to ask gets the free memory.
+
+piriscale leaves each service its baseline, even if a part of that is unused. So each run says how much would
+be left with the peak at its height: once beside the others' usage, and once beside their baselines too.
 """
 
 import time
@@ -9,7 +12,7 @@ from contextlib import ExitStack
 from random import Random
 from typing import NamedTuple
 
-from tests.bench.compare.comparison import Comparison, Measure, Plan, Result, in_turns, start_piriscale
+from tests.bench.compare.comparison import Comparison, Goal, Measure, Plan, Result, in_turns, start_piriscale
 from tests.bench.compare.limit_sum import LOOK_S, LimitSum
 from tests.bench.compare.machine import SHARED_MIB, bounded_parent, small_node
 from tests.bench.compare.worker import Worker, start_all
@@ -30,6 +33,11 @@ HEAD_START_MIB = 200
 HEALTHY = Measure("a healthy service was killed in", "runs")
 DECODER = Measure("the service with the peak was killed in", "runs")
 STORE = Measure("the steady service was killed in", "runs")
+NEEDLESSLY = Measure(
+    "a healthy service was killed although the peak fitted beside the baselines in", "runs", Goal()
+)
+LEFT_BY_USAGE = Measure("the peak and the others' usage left", "MiB", more_is_better=True)
+LEFT_BY_BASELINES = Measure("with their unused baselines, they left", "MiB", more_is_better=True)
 LEAKED = Measure("the leak took", "MiB")
 LIMITS = Measure("highest sum of the limits", "MiB")
 
@@ -46,6 +54,21 @@ class Loads(NamedTuple):
         return cls(round(CREATED_MIB["decoder"] * chance.uniform(*factors)), chance.randint(*LEAK_MIB_PER_S))
 
 
+class Left(NamedTuple):
+    """What is left of the node beside the whole peak, in MiB. A negative amount means that it does not fit."""
+
+    by_usage: float
+    by_baselines: float
+
+
+def _play_peak(loads, decoder, others):
+    decoder.do("grow", PEAK_MIB_PER_S, loads.peak_mib)
+    used = {one.box.name: memory_mib(one.box) for one in others}
+    for_others = NODE_MIB - max(loads.peak_mib, memory_mib(decoder.box))
+    taken = sum(max(mib, CREATED_MIB[name]) for name, mib in used.items())
+    return Left(for_others - sum(used.values()), for_others - taken)
+
+
 def play(contender, seed, plan):
     loads = Loads.of(seed)
     result = Result(contender=contender, seed=seed, remarks=[str(loads)])
@@ -60,19 +83,21 @@ def play(contender, seed, plan):
         up, messages = start_piriscale(stack, contender, podman, **small_node(NODE_MIB))
         began, leaked_mib = time.monotonic(), 0
         with LimitSum([store.box, decoder.box, logger.box]) as limits:
-            peak = ("grow", PEAK_MIB_PER_S, loads.peak_mib)
             if "peak-first" in plan.variants:
-                decoder.do(*peak)
+                left = _play_peak(loads, decoder, (store, logger))
             logger.begin("grow", loads.leak_mib_per_s, 2 * NODE_MIB)
             if "leak-first" in plan.variants:
                 while leaked_mib < HEAD_START_MIB and not logger.ending(LOOK_S):
                     leaked_mib = max(leaked_mib, memory_mib(logger.box))
-                decoder.do(*peak)
+                left = _play_peak(loads, decoder, (store, logger))
             while not logger.ending(LOOK_S):
                 leaked_mib = max(leaked_mib, memory_mib(logger.box))
         result.add(HEALTHY, "", decoder.has_ended or store.has_ended)
         result.add(DECODER, "", decoder.has_ended)
         result.add(STORE, "", store.has_ended)
+        result.add(NEEDLESSLY, "", (decoder.has_ended or store.has_ended) and left.by_baselines >= 0)
+        result.add(LEFT_BY_USAGE, "", left.by_usage)
+        result.add(LEFT_BY_BASELINES, "", left.by_baselines)
         result.add(LEAKED, "", leaked_mib)
         result.add(LIMITS, "", limits.highest_mib)
         if up and limits.highest_mib > NODE_MIB:
@@ -84,7 +109,7 @@ def play(contender, seed, plan):
 COMPARISON = Comparison(
     "leak",
     in_turns(play),
-    (HEALTHY, DECODER, STORE, LEAKED, LIMITS),
+    (HEALTHY, DECODER, STORE, NEEDLESSLY, LEFT_BY_USAGE, LEFT_BY_BASELINES, LEAKED, LIMITS),
     full=Plan(
         (Contender.PIRISCALE, Contender.FIT, Contender.WEIGHTS),
         variants=("peak-first", "leak-first"),
