@@ -3,6 +3,7 @@
 import json
 import os
 import queue
+from contextlib import suppress
 from pathlib import Path
 
 from components.node_agent.permit import supervisor
@@ -10,6 +11,7 @@ from components.node_agent.scheduler.plan import CPU, MEMORY, Place
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.kernel.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.ports import LockLostError
 from schemas.proposals import Purpose
 from tests.node_agent.watcher.node import member_of, plan_of, proposal_of
 from tests.requirements import require
@@ -71,6 +73,21 @@ def test_the_real_watcher_relays_a_proposal_its_status_and_its_end(tmp_path):
     finally:
         watcher.close()
         pool.close()
+
+
+def test_the_real_watcher_works_while_the_agent_keeps_the_lock(tmp_path):
+    shared = SharedFiles(str(tmp_path))
+    # The watcher may be ended in the middle of a takeover.
+    with suppress(LockLostError), shared.locked() as state:
+        shared.save(state)
+        posted = queue.SimpleQueue()
+        watcher = supervisor.Supervisor(tmp_path, posted.put)
+        try:
+            watcher.start()
+            assert posted.empty(), posted.get()
+        finally:
+            watcher.close()
+    shared.close()
 
 
 def test_the_watcher_raises_the_priority_of_its_own_scheduling_group_and_of_no_other(tmp_path):

@@ -1,6 +1,8 @@
 """The agent's side of the pool that it shares with its watcher. It stores the plan, and claims capacity for calls.
 
-Its methods block. A raise waits for the pool's lock, so the agent encodes plans and lists containers without it.
+Its methods block. The watcher may take the pool's lock over, and the agent then repeats its turn. So the agent
+keeps its turns short, and encodes plans and lists containers without the lock.
+
 The agent and the watcher work together as follows:
 
 1. The agent joins its permit with the running containers, and stores the result as the plan.
@@ -120,23 +122,30 @@ class SharedPool:
                 f"the agent cannot use the files that it shares with its watcher: {error}"
             ) from error
 
-    @contextmanager
-    def _state(self) -> Iterator[State]:
-        with self._files(), self._pool.locked() as state:
-            yield state
+    def _transact[T](self, turn: Callable[[State], T]) -> T:
+        with self._files():
+            return self._pool.transact(turn)
 
     def _read_noted[T](
         self, read: Callable[[State, str], T], only: Collection[str] | None = None
     ) -> tuple[State, dict[str, T]]:
         """Apply `read` to each container that has notes. Return the results and the state that they agree with.
 
-        On a busy node, this thread can wait long for a processor, and no raise is made while it has the lock. So
-        it reads without the lock. The watcher notes each change before the write, so a result holds if the
-        container's notes are the same afterwards.
+        Reading many containers takes long, so it is done without the lock. The watcher notes each change before
+        the write, so a result holds if the container's notes are the same afterwards.
         """
 
         def noted(state: State) -> Iterator[str]:
             return (container_id for container_id in state["notes"] if only is None or container_id in only)
+
+        def read_changed(state: State) -> tuple[State, dict[str, T]]:
+            results = {}
+            for container_id in noted(state):
+                is_unchanged = state["notes"][container_id] == before["notes"].get(container_id)
+                results[container_id] = (
+                    unlocked_results[container_id] if is_unchanged else read(state, container_id)
+                )
+            return state, results
 
         with self._files():
             before = self._pool.latest()
@@ -146,14 +155,7 @@ class SharedPool:
             after = self._pool.latest()
             if after["notes"] == before["notes"]:
                 return after, unlocked_results
-            results = {}
-            with self._pool.locked() as state:
-                for container_id in noted(state):
-                    is_unchanged = state["notes"][container_id] == before["notes"].get(container_id)
-                    results[container_id] = (
-                        unlocked_results[container_id] if is_unchanged else read(state, container_id)
-                    )
-                return state, results
+            return self._pool.transact(read_changed)
 
     # The plan.
 
@@ -191,9 +193,7 @@ class SharedPool:
         with self._files():
             self.maximums = {}  # If the plan cannot be stored, no limit counts as watched.
             if self._early_claims:
-                with self._pool.store.locked() as state:
-                    state["claims"] |= self._early_claims
-                    self._pool.store.save(state)
+                self._pool.transact_without_plan(self._store_early_claims)
             self._in_use = True
             self._early_claims = {}
             self._pool.install(plan, self._clock())
@@ -202,6 +202,10 @@ class SharedPool:
         if self.maximums or stand_by or any("ranges" in member for member in plan["members"].values()):
             self._watcher.start()
         self._watcher.wake()
+
+    def _store_early_claims(self, state: State) -> None:
+        state["claims"] |= self._early_claims
+        self._pool.store.save(state)
 
     def is_watched(self, container: Container, name: str) -> bool:
         """Return whether the watcher would raise this limit again at the moment of need."""
@@ -272,8 +276,8 @@ class SharedPool:
         """
         if memory is None or not self.is_watched(container, MEMORY):
             return False
-        with self._state() as state:
-            growth = state["growth"].get(container.id)
+        with self._files():
+            growth = self._pool.latest()["growth"].get(container.id)
             permitted = self.maximums.get(container.id, {}).get(MEMORY, 0)
             maximum = max(permitted, self._pool.limit(container.id, MEMORY) or 0)
         if growth is None or self._clock() - growth["at"] > max(STEADY_S, call_s):
@@ -293,8 +297,9 @@ class SharedPool:
                 if not self._in_use:
                     self._early_claims[container_id] = self._new_claim(container_id, limits, {})
                     return ClaimResult(target)
-                with self._pool.locked() as state:
-                    return self._claim(state, container_id, target, replaces, automatic=automatic)
+                return self._pool.transact(
+                    lambda state: self._claim(state, container_id, target, replaces, automatic=automatic)
+                )
         except OSError as error:
             return ClaimResult(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
 
@@ -346,12 +351,18 @@ class SharedPool:
 
     def write_cpu_ahead(self, container: Container) -> bool:
         """Raise the CPU limit to that of the container's claim. Returns whether that was done."""
-        with self._state() as state, suppress(OSError):  # Podman writes it later anyway.
+        has_written = False
+
+        def write(state: State) -> None:
+            nonlocal has_written
             wanted = state["claims"][container.id]["limits"].get(CPU, 0)
-            if wanted > (self._pool.limit(container.id, CPU) or wanted):
-                self._pool.cgroups[container.id].set_limit(CPU, wanted)
-                return True
-        return False
+            with suppress(OSError):  # Podman writes it later anyway.
+                if wanted > (self._pool.limit(container.id, CPU) or wanted):
+                    self._pool.cgroups[container.id].set_limit(CPU, wanted)
+                    has_written = True
+
+        self._transact(write)
+        return has_written
 
     def _new_claim(
         self, container_id: str, limits: Amounts, found: Amounts, lasts_s: float = CLAIM_S
@@ -413,23 +424,23 @@ class SharedPool:
     @contextmanager
     def rewriting(self, container: Container) -> Iterator[Limits]:
         """Claim a container's unrecorded limits for a call that writes them once more. An update comes first."""
-        container_id = container.id
         claim_id = f"{container.id} again"
-        with self._state() as state:
-            limits = (
-                {} if is_claimed(state, container_id, self._clock()) else self._unrecorded(state, container_id)
-            )
-            if limits:
-                state["claims"][claim_id] = self._new_claim(
-                    container_id, limits, self._tidy_notes(state, container_id), REWRITING_S
-                )
-                self._pool.store.save(state)
-                self._rewritten = container_id
+        limits = self._transact(lambda state: self._claim_unrecorded(state, container.id, claim_id))
         try:
             yield Limits.model_validate(limits)
         finally:
             self._release(claim_id, NO_LIMITS, ended=True)
             self._rewritten = None
+
+    def _claim_unrecorded(self, state: State, container_id: str, claim_id: str) -> Amounts:
+        state["claims"].pop(claim_id, None)  # A turn that has lost the lock may have left it.
+        limits = {} if is_claimed(state, container_id, self._clock()) else self._unrecorded(state, container_id)
+        if limits:
+            found = self._tidy_notes(state, container_id)
+            state["claims"][claim_id] = self._new_claim(container_id, limits, found, REWRITING_S)
+            self._pool.store.save(state)
+            self._rewritten = container_id
+        return limits
 
     def is_rewriting(self, container: Container) -> bool:
         """Return whether such a call is under way. It could end after an update that begins now, and undo it."""
@@ -438,27 +449,29 @@ class SharedPool:
     def _release(self, claim_id: str, recorded: Limits, *, ended: bool) -> None:
         """Release a claim. If the files cannot be used, the claim just expires."""
         try:
-            with self._state() as state:
-                claim = state["claims"].get(claim_id)
-                if claim is None:
-                    return
-                container_id = claim["container_id"]
-                for name, note in state["notes"].get(container_id, {}).items():
-                    newest = note["values"][-1]
-                    note["recorded"] |= newest == recorded.number(name)
-                    was_set_during_call = newest != claim["found"].get(name)
-                    if was_set_during_call and newest > (self._pool.limit(container_id, name) or newest):
-                        # The call has overwritten this raise, so it is written again.
-                        with suppress(OSError):
-                            self._pool.cgroups[container_id].set_limit(name, newest)
-                if ended:
-                    del state["claims"][claim_id]
-                    self._tidy_notes(state, container_id)
-                    self._keep_base(state, claim, recorded.memory_limit)
-                self._pool.store.save(state)
+            self._transact(lambda state: self._end_claim(state, claim_id, recorded, ended=ended))
         except QueryFailedError as error:
             _log.warning("%s", error)
         self._watcher.wake()
+
+    def _end_claim(self, state: State, claim_id: str, recorded: Limits, *, ended: bool) -> None:
+        claim = state["claims"].get(claim_id)
+        if claim is None:
+            return
+        container_id = claim["container_id"]
+        for name, note in state["notes"].get(container_id, {}).items():
+            newest = note["values"][-1]
+            note["recorded"] |= newest == recorded.number(name)
+            was_set_during_call = newest != claim["found"].get(name)
+            if was_set_during_call and newest > (self._pool.limit(container_id, name) or newest):
+                # The call has overwritten this raise, so it is written again.
+                with suppress(OSError):
+                    self._pool.cgroups[container_id].set_limit(name, newest)
+        if ended:
+            del state["claims"][claim_id]
+            self._tidy_notes(state, container_id)
+            self._keep_base(state, claim, recorded.memory_limit)
+        self._pool.store.save(state)
 
     def _keep_base(self, state: State, claim: shared.WriteClaim, memory: int | None) -> None:
         """Note an automatic memory raise. It sets no baseline, so a neighbour may be given it at once."""

@@ -18,6 +18,8 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 from components.node_agent.scheduler.plan import Plan, State, empty_state
+from components.node_agent.watcher.ports import LockLostError
+from components.node_agent.watcher.takeover import Takeover
 
 VERSION: Final = 2
 STATE_BYTES: Final = 4096
@@ -49,7 +51,7 @@ def _follow(path: str, file: int) -> int:
         size = at_path.st_size
     text = b""
     if file >= 0 and not size:
-        text = os.pread(file, os.fstat(file).st_size, 0)
+        text = _whole_text(file)
     try:
         os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
         if text:
@@ -61,15 +63,28 @@ def _follow(path: str, file: int) -> int:
             return file
         raise
     opened = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
-    if file >= 0:
+    if text:
         os.ftruncate(file, 0)  # After a second removal, the other process must not bring this text back.
+    if file >= 0:
         os.close(file)
     return opened
 
 
+def _is_replaced(path: str, file: int) -> bool:
+    """Return whether another file is at `path`."""
+    try:
+        return not os.path.samestat(os.stat(path), os.fstat(file))
+    except FileNotFoundError:
+        return False
+
+
+def _whole_text(file: int) -> bytes:
+    return os.pread(file, os.fstat(file).st_size, 0)
+
+
 @contextmanager
 def _short_turns() -> Iterator[None]:
-    """Keep the agent's other threads from prolonging the time for which the watcher waits for the lock.
+    """Keep the agent's other threads from prolonging its turn, which it may then lose to the watcher.
 
     After each system call, a thread waits for the interpreter until a busy thread has had a whole switch interval.
     """
@@ -84,7 +99,7 @@ def _short_turns() -> Iterator[None]:
 
 @contextmanager
 def _without_collections() -> Iterator[None]:
-    """Put off the garbage collection, which stops all threads of the agent for longer than a raise can wait."""
+    """Put off the garbage collection, which stops all threads of the agent for a long time."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -97,7 +112,10 @@ def _without_collections() -> Iterator[None]:
 class SharedFiles:
     """Implements `Store` for one thread at a time. The kernel releases the lock of a process that dies."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, *, takes_over: bool = False) -> None:
+        """The watcher `takes_over` a lock that the agent has, because a memory raise cannot wait."""
+        self._takes_over = takes_over
+        self._takeover: Takeover | None = None
         self._state_path = f"{directory}/instant.json"
         self._plan_path = f"{directory}/instant-plan.json"
         self._file = -1
@@ -119,7 +137,10 @@ class SharedFiles:
 
     @contextmanager
     def locked(self) -> Iterator[State]:
-        """Take the lock, and return the state. Raises TimeoutError if the other process hangs with the lock."""
+        """Take the lock, and return the state. Raises TimeoutError if the other process hangs with the lock.
+
+        The block ends with LockLostError if the watcher has taken the lock over.
+        """
         if self._file < 0:
             self._origin = f"{VERSION} {machine_boot()}"
             self._file = _follow(self._state_path, -1)
@@ -127,13 +148,15 @@ class SharedFiles:
             self._lock()
             try:
                 # If the file was replaced meanwhile, the lock that counts is that of the new one.
-                while (file := _follow(self._state_path, self._file)) != self._file:
+                while not self._takeover and (file := _follow(self._state_path, self._file)) != self._file:
                     self._file = file
                     self._lock()
                 self._plan_file = _follow(self._plan_path, self._plan_file)
                 yield self._load()
+                if not self._takes_over and _is_replaced(self._state_path, self._file):
+                    raise LockLostError(f"the watcher has taken over the lock of {self._state_path}")
             finally:
-                fcntl.flock(self._file, fcntl.LOCK_UN)
+                self._unlock()
 
     def _lock(self) -> None:
         give_up_at = time.monotonic() + LOCK_WITHIN_S
@@ -141,9 +164,35 @@ class SharedFiles:
             try:
                 return fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
+                if self._takes_over and self._take_over():
+                    return None
                 if time.monotonic() > give_up_at:
                     raise TimeoutError(f"{self._state_path} stays locked by another process") from None
                 time.sleep(LOCK_RETRY_S)
+
+    def _take_over(self) -> bool:
+        """Return False if the agent is saving at this very moment, or if no file can be made."""
+        text = _whole_text(self._file)
+        if self._parse(text) is None or _is_replaced(self._state_path, self._file):
+            return False
+        try:
+            takeover = Takeover(self._state_path, self._file, text)
+        except OSError:
+            return False
+        # The agent relies on all that it has saved before the replacement, so the copy must not lack any of it.
+        if _whole_text(self._file) != text:
+            takeover.give_back()
+            return False
+        self._takeover = takeover
+        self._file = takeover.copy
+        return True
+
+    def _unlock(self) -> None:
+        if self._takeover:
+            self._file = self._takeover.give_back()
+            self._takeover = None
+        else:
+            fcntl.flock(self._file, fcntl.LOCK_UN)
 
     def _load(self) -> State:
         self._size = os.fstat(self._file).st_size
@@ -163,7 +212,8 @@ class SharedFiles:
         if self._file < 0:
             return None
         status = os.fstat(self._file)
-        if not status.st_nlink:  # The file was removed, and only the holder of the lock may write it again.
+        # Only the holder of the lock may write a removed file again, or follow one that was replaced.
+        if not status.st_nlink or _is_replaced(self._state_path, self._file):
             return None
         text = os.pread(self._file, status.st_size, 0)
         # A reading during a write can have parts of both texts.
@@ -173,6 +223,9 @@ class SharedFiles:
 
     def save(self, state: State) -> None:
         """Overwrite the file in one call."""
+        if self._takeover:
+            self._takeover.keep()
+            self._takeover = None
         body = json.dumps({"origin": self._origin, "state": state}).encode().ljust(max(self._size, STATE_BYTES))
         if len(body) > self._size:  # A full file system must not take only the first part of the new text.
             os.posix_fallocate(self._file, 0, len(body))
@@ -182,7 +235,7 @@ class SharedFiles:
     def load_plan(self) -> Plan:
         """Return the plan that was saved last."""
         try:
-            plan: Plan = json.loads(os.pread(self._plan_file, os.fstat(self._plan_file).st_size, 0))
+            plan: Plan = json.loads(_whole_text(self._plan_file))
         except ValueError as error:
             raise OSError(errno.EIO, "the plan is damaged", self._plan_path) from error
         return plan

@@ -1,11 +1,12 @@
 """One process's access to the node's capacity: the shared files, the plan in them, and the cgroups of its members.
 
 The watcher and the agent each have a `Pool` on the same files. Both take capacity only under its lock.
+The watcher takes that lock over if the agent has it. So the agent uses it through `transact`.
 """
 
 import math
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Final
 
 from components.node_agent.scheduler import notes
@@ -15,9 +16,19 @@ from components.node_agent.scheduler.plan import MEMORY, Member, Note, Plan, Sta
 from components.node_agent.scheduler.readings import Readings
 from components.node_agent.scheduler.rules.budget import Budget, budget_in_kernel
 from components.node_agent.watcher.cgroup_reading import read_cgroup
-from components.node_agent.watcher.ports import Cgroup, Store
+from components.node_agent.watcher.ports import Cgroup, LockLostError, Store
 
 NO_PLAN: Final = Plan(ceiling={}, grantable={}, kept_for_host=0, host_margin=None, members={})
+ATTEMPTS: Final = 200
+"""The agent gives up when it has lost the lock this often in a row, which takes at least as many looks."""
+
+
+def _repeat_if_lost[T](lock: Callable[[], AbstractContextManager[State]], turn: Callable[[State], T]) -> T:
+    for _ in range(ATTEMPTS - 1):
+        with suppress(LockLostError), lock() as state:
+            return turn(state)
+    with lock() as state:
+        return turn(state)
 
 
 class Pool:
@@ -57,51 +68,68 @@ class Pool:
     def locked(self) -> Iterator[State]:
         """Take the lock, and load the plan if the agent has replaced it."""
         with self.store.locked() as state:
-            if state["plan"] != self._plan_number:
+            # While the next plan is written, its file is of no use, and the plan so far stays in force.
+            is_being_replaced = 0 < state["plan"] < state["plans"]
+            if state["plan"] != self._plan_number and not is_being_replaced:
                 plan = self.store.load_plan() if state["plan"] else NO_PLAN
                 self._switch_to(plan, state["plan"])
             self.claims = state["claims"]
             yield state
 
+    def transact[T](self, turn: Callable[[State], T]) -> T:
+        """Run `turn` under the lock, and again whenever the watcher has taken the lock over meanwhile.
+
+        A repetition may or may not find what the earlier run has saved, and must be right in both cases.
+        """
+        return _repeat_if_lost(self.locked, turn)
+
+    def transact_without_plan[T](self, turn: Callable[[State], T]) -> T:
+        """Do the same, but leave the stored plan unread, because it may be damaged."""
+        return _repeat_if_lost(self.store.locked, turn)
+
     def latest(self) -> State:
-        """Return the state for reading only. This seldom takes the lock, for which a raise would have to wait.
+        """Return the state for reading only. This seldom takes the lock.
 
         The watcher may be between a note and its write. The state is then as if the watcher had died there.
         """
         state = self.store.peek()
         if state is not None and state["plan"] == self._plan_number:
             return state
-        with self.locked() as state:
-            return state
+        return self.transact(lambda state: state)
 
     def refresh(self) -> None:
         """Load the plan if the agent has replaced it."""
-        with self.locked():
-            pass
+        self.transact(lambda _state: None)
 
     def install(self, plan: Plan, now: float) -> None:
-        """Replace the plan. When this returns or raises, the watcher no longer acts on the earlier one."""
-        is_new = plan != self.plan
-        if is_new:
-            self.store.prepare_plan(plan)
-        elif (saved := self.store.peek()) and saved["plan"] == self._plan_number:
-            return
-        with self.store.locked() as state:
-            if not is_new and state["plan"] == self._plan_number:
+        """Replace the plan. The watcher then no longer acts on the earlier one, even if the files are full."""
+        if plan == self.plan:
+            saved = self.store.peek() or self.transact_without_plan(lambda state: state)
+            if saved["plan"] == self._plan_number == saved["plans"]:
                 return
-            # No plan is in force while the file is written, in case that fails half way.
-            state["plan"] = 0
-            state["plans"] = max(state["plans"], self._plan_number) + 1
-            self.store.save(state)
-            self.store.save_plan(plan)
-            self._switch_to(plan, state["plans"])
+        self.store.prepare_plan(plan)
+        try:
+            number = self.transact_without_plan(lambda state: self._store_plan(state, plan, now))
+        except LockLostError, TimeoutError:
+            raise  # The watcher may be in the middle of a peak, and nothing is wrong with its plan.
+        except OSError:
+            self.transact_without_plan(lambda state: self.store.save(state | {"plan": 0}))
+            raise
+        self._switch_to(plan, number)
 
-            members = plan["members"]
-            state["plan"] = state["plans"]
-            state["claims"] = {name: claim for name, claim in state["claims"].items() if now < claim["until"]}
-            state["growth"] = {member: growth for member, growth in state["growth"].items() if member in members}
-            state["notes"] = {member: noted for member, noted in state["notes"].items() if member in members}
-            self.store.save(state)
+    def _store_plan(self, state: State, plan: Plan, now: float) -> int:
+        """Return the number under which the plan is in force."""
+        state["plans"] = max(state["plans"], self._plan_number) + 1
+        self.store.save(state)
+        self.store.save_plan(plan)
+
+        members = plan["members"]
+        state["plan"] = state["plans"]
+        state["claims"] = {name: claim for name, claim in state["claims"].items() if now < claim["until"]}
+        state["growth"] = {member: growth for member, growth in state["growth"].items() if member in members}
+        state["notes"] = {member: noted for member, noted in state["notes"].items() if member in members}
+        self.store.save(state)
+        return state["plan"]
 
     def close(self) -> None:
         """Close all files."""

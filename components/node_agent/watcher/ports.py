@@ -7,11 +7,18 @@ from components.node_agent.scheduler.plan import Plan, State
 from components.node_agent.scheduler.readings import CpuCounters, Memory
 
 
+class LockLostError(OSError):
+    """The watcher has taken the lock from the agent. What the agent has saved meanwhile may or may not count."""
+
+
 class Store(Protocol):
     """Holds the state and the plan that the agent and the watcher share. Its methods raise OSError."""
 
     def locked(self) -> AbstractContextManager[State]:
-        """Take the lock, and return the state. Loading and saving are allowed only meanwhile."""
+        """Take the lock, and return the state. Loading and saving are allowed only meanwhile.
+
+        For the agent, the block may end with LockLostError.
+        """
 
     def peek(self) -> State | None:
         """Return the state that was saved last, without the lock. Return None if it takes the lock to know it."""

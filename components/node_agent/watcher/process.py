@@ -50,7 +50,7 @@ _MCL_ONFAULT: Final = 4
 def main() -> None:
     """Watch until the input ends."""
     _prepare()
-    files = SharedFiles(sys.argv[1])
+    files = SharedFiles(sys.argv[1], takes_over=True)
     pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]), _available_mib)
     alarms = select.epoll()
 
