@@ -305,6 +305,7 @@ class PolicyState:
             high_memory_is_short=workload.high_memory_is_short,
             neighbourhood=partial(node.neighbourhood, workload),
             rival=workload.rival,
+            protected_peer=partial(node.protected_peer, workload),
             peer_needing_weight=partial(node.peer_needing_weight, workload),
             may_borrow=workload.borrows_above is not None,
         )

@@ -120,6 +120,8 @@ class Facts:
     """The CPU shares of a container on this node whose weight nobody has set."""
     rival: str | None = None
     """A workload of another priority that may compete with this service for a processor."""
+    protected_peer: Callable[[], str | None] = lambda: None
+    """Returns a protected container that any raised weight of this workload would pass."""
     peer_needing_weight: Callable[[], str | None] = lambda: None
     """Returns another workload of the same priority that asks for more CPU weight, because it is kept waiting."""
 

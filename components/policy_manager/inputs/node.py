@@ -208,13 +208,36 @@ class Node:
         for other in self.protected:
             actual = other.reported.state.actual if other.reported else None
             weight = (actual and actual.cpu_shares) or 0
-            # 2048 shares are meant as a raise, even where the runtime maps them below the default weight.
-            is_raised = CPU_SHARES.exceeds(weight, KERNEL_CPU_SHARES) and weight != self.default_weight
-            if is_raised and overlap(cpus, runs_on(other)):
+            if self._is_raised_by_owner(weight) and overlap(cpus, runs_on(other)):
                 why = f"{other.name}, which is protected, has only {weight} shares"
                 bound = (weight, f"{why}; set `max_shares` in a [[policy]] to pass that")
                 maxima[WEIGHT] = min(bound, maxima.get(WEIGHT, bound))
         return maxima
+
+    def _is_raised_by_owner(self, weight: int) -> bool:
+        # 2048 shares are meant as a raise, even where the runtime maps them below the default weight.
+        return CPU_SHARES.exceeds(weight, KERNEL_CPU_SHARES) and weight != self.default_weight
+
+    def protected_peer(self, workload: Workload) -> str | None:
+        """Return a protected container on a workload's processors that any raised weight would pass.
+
+        A written `max_shares` allows that. A weight that its owner has raised bounds the raise in `possible`.
+        """
+        if "max_shares" in workload.policy.model_fields_set:
+            return None
+        for other in self.protected:
+            if other.reported is None:
+                continue
+            # One that has just stopped still counts, or each of its restarts would change the weights twice.
+            limits = other.reported.state.actual or other.reported.last_seen
+            weight = limits.cpu_shares
+            if weight is None or self._is_raised_by_owner(weight):
+                continue
+            is_passed_already = CPU_SHARES.exceeds(workload.baseline(WEIGHT), weight)
+            cpus = runs_on(other) or processors_of(None, limits)
+            if not is_passed_already and overlap(runs_on(workload), cpus):
+                return other.name
+        return None
 
     def neighbourhood(self, beside: Workload) -> Neighbourhood:
         """Describe the running containers that share a processor with `beside`."""

@@ -1,10 +1,13 @@
 """Decides on the CPU weight of a workload, which follows its priority.
 
 A weight takes a call to Podman. In the middle of a peak, it comes too late, and takes CPU that the services need.
-So a service gets its weight after its start, if another priority may compete with it.
+So a service gets its weight in advance, after its start, if another priority may compete with it.
+
+Nothing shows yet that it needs that weight. So it gets none in advance that is no higher than the default weight,
+and none that passes a protected container, unless a lower priority has been raised and would outweigh it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from components.capacity.room import overlap
@@ -17,7 +20,7 @@ from components.policy_manager.measurement.tuning import HEADROOM_S, SETTLED_S
 from components.policy_manager.rules.bottlenecks import is_crowded_out
 from components.policy_manager.rules.ranges import LimitChoice, cap, ceiling, floor
 from schemas.enums import CauseType, WorkloadClass
-from schemas.limits import CPU, CPU_SHARES_MIN
+from schemas.limits import CPU, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 RETURNS_AFTER_S: Final = 60.0
 """A raised weight returns after this long even if `restore_after_s` is "never". No neighbour takes a weight."""
@@ -41,6 +44,8 @@ def weight(facts: Facts) -> LimitChoice:
         return LimitChoice(maximum, CauseType.PERF, why)
     if upper := cap(facts, WEIGHT):
         return upper
+    if why := _why_advance_ends(facts):
+        return guaranteed._replace(why=why)
     healthy_s = facts.now - max(facts.record.recovered_at, facts.record.raised_at, facts.running_since)
     if limit > guaranteed.limit and (facts.record.episode or healthy_s < _kept_s(facts)):
         return LimitChoice(limit, CauseType.PERF, mark.why)
@@ -66,6 +71,22 @@ def _why_it_would_wait(facts: Facts) -> str:
     return ""
 
 
+def _why_advance_ends(facts: Facts) -> str:
+    """Return why a weight that a service has got only in advance must return at once, or an empty text."""
+    has_shown_need = facts.mark(WEIGHT).urgent or facts.was_raised or facts.record.episode
+    if has_shown_need or not (facts.service and facts.is_raised(WEIGHT)):
+        return ""
+    if not _gives_advantage(facts.policy.max_shares, facts.default_weight):
+        return f"it has not waited, and its max_shares is {facts.policy.max_shares}"
+    protected = facts.protected_peer()
+    return f"it has not waited, and {protected} is protected" if protected else ""
+
+
+def _gives_advantage(max_shares: int, default_weight: int) -> bool:
+    """Return whether a raised weight would be higher than that of an ordinary container."""
+    return max_shares > max(KERNEL_CPU_SHARES, default_weight)
+
+
 def _kept_s(facts: Facts) -> float:
     """Return for how long a healthy workload keeps a raised weight."""
     if facts.policy.workload_class is WorkloadClass.SERVICE:
@@ -75,27 +96,44 @@ def _kept_s(facts: Facts) -> float:
 
 
 def rivals(node: Node, now: float) -> dict[Workload, str]:
-    """Return each service that shares a processor with another priority, with the name of such a neighbour."""
-    # One workload stands for all that have the same priority and the same processors.
-    groups: dict[tuple[int, frozenset[int]], Workload] = {}
+    """Return each service that has its weight in advance, with the name of a neighbour of another priority."""
+    # One workload stands for all that are alike in priority, processors and weight.
+    groups: dict[tuple[int, frozenset[int], int], Workload] = {}
     for competitor in sorted(_competitors(node), key=lambda workload: (workload.priority, workload.name)):
-        groups.setdefault((competitor.priority, runs_on(competitor)), competitor)
+        groups.setdefault((competitor.priority, runs_on(competitor), _raised_weight(competitor)), competitor)
+    default_weight = node.default_weight
     rival_names = {}
     for service in node.workloads.values():
-        if not (service.is_service and service.runs):
+        if not (
+            service.is_service and service.runs and _gives_advantage(service.policy.max_shares, default_weight)
+        ):
             continue
-        others = (
+        others = [
             competitor
-            for (priority, cpus), competitor in groups.items()
+            for (priority, cpus, _weight), competitor in groups.items()
             if priority != service.priority and overlap(cpus, runs_on(service))
-        )
-        if (rival := next(others, None)) is None:
-            continue
-        is_outweighed = rival.priority < service.priority and has_raised_weight(rival)
-        either_is_starting = is_starting(service, now) or is_starting(rival, now)
-        if is_outweighed or has_raised_weight(service) or not either_is_starting:
+        ]
+        if rival := _rival_among(others, node, service, now):
             rival_names[service] = rival.name
     return rival_names
+
+
+def _rival_among(others: Sequence[Workload], node: Node, service: Workload, now: float) -> Workload | None:
+    """Return the neighbour for which a service has its weight now. The lowest priority comes first in `others`."""
+    for other in others:
+        if other.priority < service.priority and _raised_weight(other) > service.baseline(WEIGHT):
+            return other
+    if not others or node.protected_peer(service):
+        return None
+    either_is_starting = is_starting(service, now) or is_starting(others[0], now)
+    return others[0] if has_raised_weight(service) or not either_is_starting else None
+
+
+def _raised_weight(workload: Workload) -> int:
+    """Return the weight to which a workload has been raised, or is being raised. It is 0 without a raise."""
+    if not has_raised_weight(workload):
+        return 0
+    return max(workload.record.marks[WEIGHT].limit, workload.raises(WEIGHT))
 
 
 def is_starting(workload: Workload, now: float) -> bool:

@@ -5,6 +5,7 @@ import pytest
 from schemas.enums import ActionOutcome, Reason
 from schemas.limits import Amount, Limits
 from schemas.messages.performance import Indicator, PerfEffect
+from schemas.messages.resources import NodeCapacity
 from schemas.messages.scaling import ScalingAction
 from tests.policy_manager.driver import PolicyDriver, degraded, final, recovered, state
 
@@ -32,3 +33,21 @@ def test_an_unsupported_limit_does_not_make_the_other_limit_of_its_action_wait(t
     driver.deliver(final(both, ActionOutcome.FAILED, Reason.UNSUPPORTED))
     (alone,) = (one for one in driver.wait(0.1) if isinstance(one, ScalingAction))
     assert alone.target == Limits(cpu_limit=2000)
+
+
+def test_raises_that_have_waited_for_the_same_free_capacity_get_it_one_after_the_other(tmp_path):
+    def free(cpu, *counted):
+        total = Amount(cpu=8000, memory=8000)
+        amounts = {"total": total, "allocated": total.less(Amount(cpu=cpu)), "available": Amount(cpu=cpu)}
+        reservations = tuple(f"{action.workload_id} {action.action_id}" for action in counted)
+        return NodeCapacity(node="hpc-1", reserved=Amount(), reservations=reservations, **amounts)
+
+    driver = PolicyDriver(tmp_path, {"workload": "*"})
+    driver.deliver(free(2000))
+    for name in ("nav", "radio", "camera"):
+        driver.deliver(state(workload=name))
+    first = driver.action(degraded("first"))
+    assert driver.deliver(degraded("second", "radio")) + driver.deliver(degraded("third", "camera")) == []
+
+    said = driver.deliver(free(1000, first)) + driver.tick()
+    assert [action.workload_id for action in said] == ["radio"]
