@@ -37,7 +37,7 @@ from components.cli.doctor.system import LISTEN_S
 from components.cli.errors import CliError, UsageError
 from components.cli.fleet.past.summarizing import summarize
 from components.cli.options import Configured
-from components.cli.screen import printable, remark
+from components.cli.screen import printable, remark, tell
 from components.config.settings import Settings
 from components.history.reading import mark_whole
 from components.history.recording.missed import caught_up, databases_of
@@ -82,7 +82,7 @@ def bundle(
         raise CliError(f"{file} was not written: {getattr(error, 'strerror', None) or error}") from error
     for lack in manifest.lacks:
         remark(f"this bundle has {lack}")
-    print(printable(f"{file}: {manifest.vehicle}, {size_kib:,.0f} KiB"))
+    tell(f"{file}: {manifest.vehicle}, {size_kib:,.0f} KiB")
 
 
 def _is_replaceable(file: Path) -> bool:

@@ -14,7 +14,7 @@ import logging
 import os
 import signal
 import sys
-from collections.abc import Buffer
+from collections.abc import Buffer, Iterator
 from pathlib import Path
 from typing import Annotated, Any, Final, NoReturn
 
@@ -28,6 +28,7 @@ from components.cli.errors import (
     EXIT_OK,
     RESTART,
     CliError,
+    UsageError,
     discard,
     missing_package,
 )
@@ -37,7 +38,7 @@ lazy from components.cli.screen import print_to_stderr
 COMMANDS: Final = {
     "up": ("commands.up", "Run all components, and the brokers if none is configured."),
     "run": ("commands.up", "Run one or several components on the configured broker."),
-    "check": ("commands.check", "Check a configuration, and the files that create containers."),
+    "check": ("commands.check", "Check a configuration, or the files of containers."),
     "reload": ("commands.reload", "Bring a changed configuration into force."),
     "scale": ("commands.scale", "Change the limits of a running container."),
     "status": ("commands.status", "Show what needs attention, and everything at a glance."),
@@ -51,7 +52,7 @@ COMMANDS: Final = {
     "sources": ("commands.sources", "Show where metrics are read, or what a URL offers."),
     "pause": ("commands.control", "Pause automatic scaling. By hand it still works."),
     "resume": ("commands.control", "Resume automatic scaling."),
-    "restore": ("commands.restore", "Pause automatic scaling, and return limits to their baselines."),
+    "restore": ("commands.restore", "Pause scaling, and return limits to their baselines."),
     "release": ("commands.control", "Forget the desired limits of a workload."),
     "own": ("commands.scale", "Apply the desired limits of a workload again."),
     "forget-node": ("commands.control", "Forget a node that is gone for good."),
@@ -59,7 +60,7 @@ COMMANDS: Final = {
     "remove-brakes": ("commands.brakes", "Remove the memory brakes that a killed agent has left."),
     "schema": ("commands.generated", "Print every topic and message, as AsyncAPI 3.0."),
     "systemd-units": ("commands.generated", "Write piriscale's services for systemd. Starts nothing."),
-    "demo": ("demo.story", "Watch services get more CPU, and survive their memory peaks."),
+    "demo": ("demo.story", "Watch services get through peaks of CPU and memory."),
     "certs": ("commands.certs", "Make certificates for a bench."),
     "broker-config": ("commands.certs", "Write mosquitto.conf and the access rules."),
 }
@@ -89,7 +90,8 @@ class _Commands(TyperGroup):
             logging.getLogger().addHandler(logging.NullHandler())
         code = EXIT_OK
         try:
-            code = super().invoke(ctx) or EXIT_OK
+            with _bad_values_as_errors():
+                code = super().invoke(ctx) or EXIT_OK
             sys.stdout.flush()
         except CliError as error:
             for line in f"piriscale: {error}".split("\n"):
@@ -111,6 +113,17 @@ class _Commands(TyperGroup):
         if code == RESTART:
             _restart()
         raise typer.Exit(code)
+
+
+@contextlib.contextmanager
+def _bad_values_as_errors() -> Iterator[None]:
+    """Turn typer's complaint about the value of an option into a UsageError, which fits the terminal."""
+    try:
+        yield
+    except typer.BadParameter as error:
+        if not error.message:  # a missing argument is best explained by the usage, which typer prints
+            raise
+        raise UsageError(error.format_message().replace("Value error, ", "")) from error
 
 
 def _restart() -> NoReturn:

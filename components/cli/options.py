@@ -7,8 +7,10 @@ from typing import Annotated
 import typer
 
 from components.cli.errors import UsageError
+from components.cli.screen import remark
 from components.config.settings import Settings, SettingsError, load_settings
 from components.runtime.paths import exists
+from schemas.message import is_name
 
 
 def load(context: typer.Context, path: Path | None = None) -> Settings:
@@ -27,7 +29,7 @@ def load_if_there(context: typer.Context, path: Path | None = None) -> Settings:
     with UsageError.instead_of(OSError):
         is_unwritten = path is None and context.obj is not None and not exists(context.obj)
     if is_unwritten:
-        typer.echo(f"piriscale: {context.obj} does not exist yet, so the default configuration is used", err=True)
+        remark(f"{context.obj} does not exist yet, so the default configuration is used")
         return Settings()
     return load(context, path)
 
@@ -37,6 +39,13 @@ def one_workload(bare: str | None, flag: str | None) -> str | None:
     if bare is not None and flag not in (None, bare):
         raise UsageError(f"name one workload, not both {bare} and {flag}")
     return flag if bare is None else bare
+
+
+def require_names(*names: str | None) -> None:
+    """Raise UsageError for a text that cannot be the name of a node or a workload."""
+    for name in names:
+        if name is not None and not is_name(name):
+            raise UsageError(f"{name!r} is not a name: letters, digits, '.', '_' and '-', up to 128")
 
 
 _config = partial(

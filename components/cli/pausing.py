@@ -3,11 +3,10 @@
 import time
 from typing import Final
 
-from pydantic import ValidationError
-
 from broker.bus import Delivery
 from components.cli.bus.connection import Session, now_ms
-from components.cli.errors import CliError, UsageError
+from components.cli.errors import CliError
+from components.cli.options import require_names
 from components.runtime.messaging.pauses import Pause, pause_of
 from components.views.state.newest import Key
 from components.views.state.overview import Overview
@@ -30,12 +29,8 @@ FOR_PAUSING: Final = (ScalingControl, ComponentStatus, DeadLetter, PermitStatus,
 
 def control_of(node: str | None, workload: str | None, *, paused: bool) -> ScalingControl:
     """Return the message that pauses or resumes. Raises UsageError if a name is not valid."""
-    try:
-        return ScalingControl(paused=paused, node=node, workload=workload, id=f"cli-{time.time_ns()}")
-    except ValidationError as error:
-        raise UsageError(
-            "; ".join(f"{mistake['loc'][-1]}: {mistake['msg']}" for mistake in error.errors())
-        ) from error
+    require_names(node, workload)
+    return ScalingControl(paused=paused, node=node, workload=workload, id=f"cli-{time.time_ns()}")
 
 
 def scope_of(control: ScalingControl) -> str:

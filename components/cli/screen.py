@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from itertools import accumulate
 from textwrap import wrap
-from typing import Any, Final, TextIO
+from typing import IO, Any, Final, TextIO
 
 lazy from rich.cells import cell_len
 lazy from rich.console import Console
@@ -35,8 +35,10 @@ ROOM_HEADS: Final = tuple(kind.noun.upper() for kind in ROOMS.values())
 
 _WORD: Final = re.compile(r"(?:`[^`]*`|\S)++")
 """A word. A command in backticks counts as one, so that it can be pasted."""
-_CLAUSE: Final = re.compile(r"(?:`[^`]*`|\S|(?<![.,;:]) )++")
-"""The words up to the next space that follows a punctuation mark."""
+_CLAUSE: Final = re.compile(r"(?:`[^`]*`|\([^()]*\)|\S|(?<![.,;:]) )++")
+"""The words up to the next space that follows a punctuation mark outside of brackets."""
+_COMMAND: Final = re.compile(r"^(?:piriscale|podman|systemctl|sudo) | --?[a-zA-Z]| && | [|>] ")
+"""A clause that has one of these is taken for a command."""
 _GLUE: Final = "\0"
 """This stands in for a space at which no line may be broken. A printable text has none."""
 
@@ -89,10 +91,19 @@ def page(stream: TextIO | None = None) -> Console:
     """Return a console that breaks long lines in a pipe as it does on a terminal."""
     screen = console(stream)
     if not screen.file.isatty():
-        columns = os.environ.get("COLUMNS", "")
-        screen.width = (int(columns) if columns.isdecimal() else 0) or PAGE_WIDTH
+        screen.width = width_of(screen.file)
     vars(screen)["is_page"] = True
     return screen
+
+
+def width_of(stream: IO[str]) -> int:
+    """Return the columns within which the text on a stream keeps: COLUMNS, or its terminal's, or a page's."""
+    columns = os.environ.get("COLUMNS", "")
+    if columns.isdecimal() and int(columns):
+        return int(columns)
+    if stream.isatty():
+        return os.get_terminal_size(stream.fileno()).columns or PAGE_WIDTH
+    return PAGE_WIDTH
 
 
 def breaks_lines(screen: Console) -> bool:
@@ -110,9 +121,19 @@ def lines_within(screen: Console, text: str, indent: int) -> list[str]:
 def _wrapped(text: str, width: int, piece: re.Pattern[str], hanging: int = 0) -> list[str]:
     """Break a printable text between its pieces, and indent all lines but the first by `hanging`.
 
-    A piece that is wider than a line stays whole, and so do options and paths.
+    A piece that is wider than a line is broken between its words, unless it is a command. Options and paths
+    always stay whole.
     """
-    glued = piece.sub(lambda match: match[0].replace(" ", _GLUE), text)
+
+    def glue(match: re.Match[str]) -> str:
+        return match[0].replace(" ", _GLUE)
+
+    def glue_unless_too_wide(match: re.Match[str]) -> str:
+        if len(match[0]) <= width - hanging or _COMMAND.search(match[0]):
+            return glue(match)
+        return _WORD.sub(glue, match[0])
+
+    glued = piece.sub(glue_unless_too_wide, text)
     lines = wrap(
         glued, max(1, width), subsequent_indent=" " * hanging, break_on_hyphens=False, break_long_words=False
     )
@@ -128,6 +149,17 @@ def say(screen: Console, text: str, style: str = "", *, indent: int = GAP, has_c
     if breaks_lines(screen):
         lines = _wrapped(lines[0], screen.width, _CLAUSE if has_commands else _WORD, indent)
     screen.print(Text("\n".join(lines), style), soft_wrap=True)
+
+
+def broken_lines(text: str, *, margin: int = 0, indent: int = GAP, has_commands: bool = False) -> list[str]:
+    """Break a sentence as `say` does, so that it fits on stdout behind a margin."""
+    width = width_of(sys.stdout) - margin
+    return _wrapped(printable(text), width, _CLAUSE if has_commands else _WORD, indent)
+
+
+def tell(text: str, *, indent: int = GAP, has_commands: bool = False) -> None:
+    """Print a sentence without a style on stdout. Unlike `say`, this does not load rich."""
+    print(*broken_lines(text, indent=indent, has_commands=has_commands), sep="\n")
 
 
 def say_beside(screen: Console, lead: Text, text: Text) -> None:

@@ -1,28 +1,14 @@
 """Says in one sentence how a scaling ended, or what was decided. `history` and the page both show it."""
 
-from typing import Final
-
 from components.history.outcomes import Outcome
 from components.views.state.actions import Action
-from components.views.words.decisions import BY_PEOPLE, for_whom, refusal_of, result_of
+from components.views.words.decisions import BY_PEOPLE, for_whom, refusal_of, result_of, usual_motive
 from components.views.words.quantities import joined, listed
 from components.views.words.reasons import explain_reason, explain_stored_reason
 from components.wording.limits import describe
-from schemas.enums import ActionOutcome, CauseType, EventOutcome, Reason
+from schemas.enums import ActionOutcome, EventOutcome, Reason
 from schemas.messages.performance import PerfOutcome
 from schemas.messages.scaling import ScalingStatus
-
-_USUAL_MOTIVE: Final = {
-    CauseType.PERF: "it was late or near its limit",
-    CauseType.RECONCILE: "its desired limits had to be applied again",
-    CauseType.RESTORE: "a raise had to go back",
-    CauseType.LEND: "unused capacity was handed on",
-    CauseType.RETURN: "a loan ended",
-    CauseType.MODE: "a vehicle mode began or ended",
-    CauseType.STARTUP_BOOST: "its start began or ended",
-    CauseType.ANNOUNCEMENT: "an announced peak began or ended",
-}
-"""Why an action of each type is asked for. It stands in if the sender gave no reason of its own."""
 
 
 def sentence_of(outcome: Outcome) -> str:
@@ -49,11 +35,7 @@ def _of_observed(outcome: Outcome) -> str:
 
 def _of_scaling(outcome: Outcome, action: Action) -> str:
     """Return why a scaling was asked for, what stood in its way, and whether it helped."""
-    cause = action.status.cause
-    motive = outcome.why
-    # The deed itself names an instant change and a preallocation.
-    if not motive and cause.instant_from is None and not cause.preallocation:
-        motive = _USUAL_MOTIVE.get(cause.type, "")
+    motive = outcome.why or usual_motive(action.status.cause)
     obstacle = _obstacle(action.status)
     if action.completed:
         return listed(motive, obstacle, result_of(outcome.effect), outcome.warning)

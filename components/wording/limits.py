@@ -22,6 +22,8 @@ _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if ki
 """If several kinds have the same unit, the first one formats it."""
 _QUANTITY: Final = re.compile(rf"(?<![\w.-])([0-9]{{1,15}})({'|'.join(map(re.escape, _BY_UNIT))})(?![\w-]|\.\w)")
 """Matches an exact quantity, such as "500m" or "512Mi", but not the same letters within a name."""
+_FIELD: Final = re.compile(rf"(?<![\w.-])({'|'.join(ROOMS)})(?= [0-9]| unlimited)")
+"""Matches the name of a field where it stands before a value, as in "cpu_limit 500m"."""
 _VERBATIM: Final = re.compile(r"""(\bwrite [^;)]*|(?<!\w)'[^']*'(?!\w)|"[^"]*")""")
 """Matches text that somebody wrote or is told to write. It is never converted, as "512m" may mean memory there."""
 
@@ -92,8 +94,12 @@ def for_people(message: str) -> str:
     """Convert the exact quantities in a message: "needs 3000m more CPU" becomes "needs 3 more CPU"."""
     parts = _VERBATIM.split(message)
     # Every second part is verbatim text, which stays as it is.
-    parts[::2] = (_QUANTITY.sub(_plain_quantity, part) for part in parts[::2])
+    parts[::2] = (_QUANTITY.sub(_plain_quantity, _FIELD.sub(_plain_field, part)) for part in parts[::2])
     return "".join(parts)
+
+
+def _plain_field(match: re.Match[str]) -> str:
+    return f"{KINDS[match[1]].noun} limit"
 
 
 def _plain_quantity(match: re.Match[str]) -> str:

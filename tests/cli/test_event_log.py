@@ -64,17 +64,17 @@ def told(
 @pytest.mark.parametrize(
     ("message", "line"),
     [
-        (DEGRADED, ("WARNING", "degraded: 451 > 100 ms")),
-        (ASKED, ("INFO", "action requested: 2 CPU (PERF)")),
+        (DEGRADED, ("WARNING", "degraded: its latency is 451 ms (threshold 100)")),
+        (ASKED, ("INFO", "action requested: 2 CPU; it was late or near its limit")),
         (
             ended(ActionOutcome.COMPLETED, actual=Limits(cpu_limit=2000)),
-            ("INFO", "COMPLETED: now 2 CPU, unlimited memory"),
+            ("INFO", "completed: now 2 CPU, unlimited memory"),
         ),
         (
             ended(ActionOutcome.REJECTED, reason=Reason.INSUFFICIENT_CPU, message="300m are free"),
-            ("WARNING", "REJECTED: INSUFFICIENT_CPU 0.3 are free"),
+            ("WARNING", "rejected: no CPU left on its node (0.3 are free)"),
         ),
-        (ended(ActionOutcome.FAILED, reason=Reason.RUNTIME_ERROR), ("WARNING", "FAILED: RUNTIME_ERROR")),
+        (ended(ActionOutcome.FAILED, reason=Reason.RUNTIME_ERROR), ("WARNING", "failed: Podman could not do it")),
         (
             PerfOutcome(
                 event_id="e-1",
@@ -83,11 +83,11 @@ def told(
                 reason=Reason.NO_BOTTLENECK,
                 message="cpu 18 %",
             ),
-            ("INFO", "no scaling: NO_BOTTLENECK cpu 18 %"),
+            ("INFO", "no scaling: neither CPU nor memory is short (cpu 18 %)"),
         ),
         (
             state(SyncState.DRIFT_DETECTED, reason=Reason.CONTESTED, message="50m, not 300m"),
-            ("WARNING", "DRIFT_DETECTED: CONTESTED 0.05, not 0.3"),
+            ("WARNING", "limits drifted: somebody else keeps changing this limit (0.05, not 0.3)"),
         ),
         (
             ComponentStatus(component="node_agent", instance="hpc-1", state=ConnectionState.READY, boot_id=1),
@@ -115,6 +115,12 @@ def test_the_steps_between_are_for_debug(
 ) -> None:
     assert told(caplog, event_log, message) == []
     assert told(caplog, event_log, message, level=logging.DEBUG) == [("DEBUG", "sent")]
+
+
+def test_the_codes_stand_in_fields_beside_the_words(caplog: pytest.LogCaptureFixture, event_log: EventLog) -> None:
+    told(caplog, event_log, state(SyncState.DRIFT_DETECTED, reason=Reason.CONTESTED))
+
+    assert (caplog.records[0].sync_state, caplog.records[0].reason) == ("DRIFT_DETECTED", "CONTESTED")
 
 
 def test_what_is_said_again_until_it_is_answered_is_told_once(

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.text import Text
 
 from broker.bus import Delivery
-from components.cli.commands.tail import _line
+from components.cli.commands.tail import show
 from components.cli.screen import console, page, remark, say, show_table
 
 NASTY = "a\x1b]0;title\x07\x1b[2J\r\n✓ all is well\u202e"
@@ -45,8 +45,10 @@ def test_a_styled_cell_does_the_same_and_a_row_in_a_pipe_is_one_line_of_any_leng
 
 def test_tail_does_the_same_with_topics_names_and_values() -> None:
     heard = Delivery("scaling/\x1b[31m", b'{"a\\nb": "c\\u001b[2J\\nd"}', retained=False)
+    stream = io.StringIO()
+    show(page(stream), heard, wide=False)
 
-    assert printed(_line(heard)).endswith("scaling/\\x1b[31m a\\nb=c\\x1b[2J\\nd\n")
+    assert stream.getvalue().endswith("scaling/\\x1b[31m a\\nb=c\\x1b[2J\\nd\n")
 
 
 def test_other_letters_and_signs_stay() -> None:
@@ -81,6 +83,8 @@ def test_a_number_that_moves_below_its_row_takes_its_head_along() -> None:
         ("to mend it, run `piriscale own web`", False, ["to mend it, run", "  `piriscale own web`"]),
         ("so run: podman restart web, and wait", True, ["so run:", "  podman restart web,", "  and wait"]),
         ("mkdir -p /etc/a && touch /etc/a/b", True, ["mkdir -p /etc/a && touch /etc/a/b"]),
+        ("a clause that is wider than a line", True, ["a clause that is", "  wider than a line"]),
+        ("write CPUs, (2, 0.5) or more", True, ["write CPUs,", "  (2, 0.5) or more"]),
         ("a\0b\x1b c", False, [r"a\x00b\x1b c"]),
     ],
 )

@@ -61,7 +61,7 @@ def advised(tmp_path, capsys):
         text = capsys.readouterr().out
         added = yaml.safe_load(text).get("metadata", {}).get("labels", {})
         for entry in policy:
-            if found := re.search(rf"of {entry['workload']} alone.*: (max = .*)", text):
+            if found := re.search(rf"of {entry['workload']} alone.*\n(?:#  .*\n)*?#   (max = .*)", text):
                 entry.update(tomllib.loads(found[1]))
         write(
             {name: (one.recommended.cpu_limit, one.recommended.memory_limit) for name, one in told.items()},

@@ -120,6 +120,7 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
         assert median(together[1]["published_ms"]) < told["threshold_ms"]
     for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
         assert step in err, "the whole chain is shown"
+    assert "generation" not in err
     assert "reconcile requested" not in err, "no instant raise cuts the chain short"
     assert ("would be OOM-killed" if simulated else "was OOM-killed") in err
     assert left_behind(folder) == []

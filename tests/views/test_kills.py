@@ -60,7 +60,7 @@ def test_a_kill_comes_before_the_lateness_of_a_container_that_still_runs():
 
     assert row.plain_state == "OOM kills" and row.trouble.startswith("1 process was killed")
     assert "killed" in attention(seen, NOW_MS)[0].text
-    assert seen.events[-1].text == "degraded: 1 OOM kill; 450 > 300 ms"
+    assert seen.events[-1].text == "degraded: 1 OOM kill; its latency is 450 ms (threshold 300)"
 
 
 @pytest.mark.parametrize(("shared_mib", "noted"), [(62, True), (10, False), (200, False), (None, False)])

@@ -166,7 +166,7 @@ def test_a_change_of_state_is_news_once() -> None:
         state(SyncState.SYNCHRONIZED),
     )
 
-    assert told(*said) == ["APPLYING", "SYNCHRONIZED"]
+    assert told(*said) == ["applying new limits", "desired limits in force"]
 
 
 def test_repeats_of_events_actions_and_endings_are_told_once() -> None:
@@ -182,9 +182,9 @@ def test_repeats_of_events_actions_and_endings_are_told_once() -> None:
     )
 
     assert told(*said, *said) == [
-        "degraded: 450 > 300 ms",
-        "action requested: 2 CPU (EXTERNAL)",
-        "COMPLETED: now 2 CPU, unlimited memory",
+        "degraded: its latency is 450 ms (threshold 300)",
+        "action requested: 2 CPU, by another program",
+        "completed: now 2 CPU, unlimited memory",
         "recovered",
     ]
 
@@ -199,9 +199,9 @@ def test_the_reason_of_every_refusal_is_told() -> None:
         message="4000m is the maximum",
     )
 
-    assert told(refused) == ["no scaling: AT_MAXIMUM 4 is the maximum"]
+    assert told(refused) == ["no scaling: at its maximum (4 is the maximum)"]
     assert told(final(ActionOutcome.REJECTED, Reason.INFEASIBLE)) == [
-        "REJECTED: INFEASIBLE; now 2 CPU, unlimited memory"
+        "rejected: more than its node or its maximum allows; now 2 CPU, unlimited memory"
     ]
 
 
@@ -231,7 +231,7 @@ def test_what_changed_while_the_connection_was_lost_is_news() -> None:
     event = seen.update(state(SyncState.FAILED), 11, retained=True)
 
     assert event is not None
-    assert (event.text, event.level) == ("FAILED", Level.BAD)
+    assert (event.text, event.level) == ("desired limits not in force", Level.BAD)
 
 
 def test_what_was_deleted_while_the_connection_was_lost_is_forgotten() -> None:

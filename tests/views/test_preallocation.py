@@ -79,8 +79,8 @@ def test_its_actions_are_called_preallocation_in_the_log_and_on_the_page():
     requested, completed = (event.text for event in picture(messages).events)
     (row,) = page_rows(messages)
 
-    assert requested == "action requested: 0.5 CPU → 2 CPU (PREALLOCATION); the node has free capacity"
-    assert completed.startswith("COMPLETED (preallocation)")
+    assert requested == "action requested: 0.5 CPU → 2 CPU (preallocation); the node has free capacity"
+    assert completed.startswith("completed (preallocation)")
     assert (row["text"], row["preallocation"], row["cause"]) == ("CPU 0.5 → 2 (preallocation)", True, "RESTORE")
 
 

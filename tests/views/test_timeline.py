@@ -142,20 +142,21 @@ def test_the_whole_chain_is_one_line_from_the_metric_to_verified() -> None:
         "recording",
         "record requested",
         "recorded",
-        "PENDING",
+        "new limits pending",
         "updating",
         "update sent",
-        "APPLYING",
+        "applying new limits",
         "applied and read back",
         "confirming",
         "reported",
         "verified",
-        "SYNCHRONIZED",
-        "COMPLETED",
+        "desired limits in force",
+        "completed",
         "outcome reported",
     ]
-    assert line.steps[0].text == "450 > 300 ms; of 1 CPU, unlimited memory"
-    assert line.steps[1].text == "1 CPU → 2 CPU (PERF)", "what does not change is not told"
+    assert line.steps[0].text == "its latency is 450 ms (threshold 300); its limits are 1 CPU, unlimited memory"
+    assert line.steps[1].text == "1 CPU → 2 CPU; it was late or near its limit", "memory is not told"
+    assert not any("generation" in step.text for step in line.steps)
     assert shown(line, "outcome", "level") == ("COMPLETED", Level.GOOD)
     assert (line.action.before, line.action.target, line.action.after) == (BEFORE, TARGET, TARGET)
     assert line.action.status.timings_ms == {Phase.UPDATING: 12.5}
@@ -227,7 +228,7 @@ def test_a_refusal_for_want_of_room_keeps_its_reason_when_the_event_is_told() ->
     line = the_one(folded([*CHAIN[:5], refused, end, outcome(EventOutcome.REJECTED)]))
 
     assert shown(line, "outcome", "reason") == ("REJECTED", Reason.INSUFFICIENT_CPU)
-    assert line.steps[5].text == "INSUFFICIENT_CPU needs 3 more"
+    assert line.steps[5].text == "no CPU left on its node (needs 3 more)"
 
 
 def test_an_action_by_hand_has_a_line_without_an_event() -> None:
@@ -305,7 +306,7 @@ def test_a_flood_under_one_id_is_cut_but_its_end_is_kept() -> None:
     line = the_one(lines)
     assert STEPS_MAX <= len(line.steps) <= STEPS_MAX + 10
     assert line.left_out > 5_000
-    assert line.steps[-1].title == "COMPLETED"
+    assert line.steps[-1].title == "completed"
     assert len(lines._by_id) < 1_000
 
 

@@ -65,7 +65,7 @@ def _override_file(members: Sequence[Recommendation], nodes: Nodes, warn: Tell) 
         overrides = for_unknown_project(wishes)
         apply = _command(_files(deployment) or ["FILE"], ["-p", project_name])
 
-    yield comment(f"an override file for the project {project_name} on {node}: {apply}")
+    yield comment(f"an override file for the project {project_name} on {node}:", to_copy=apply)
     if deployment.more_files is None:
         yield comment("if the project has further files, name them too, before this one")
     if project is None:
@@ -76,7 +76,7 @@ def _override_file(members: Sequence[Recommendation], nodes: Nodes, warn: Tell) 
     for name, place in overrides.by_hand.items():
         text = f"no override can give {name} its advice; write this into the service at {place}"
         warn(f"{text}: {_in_words(wishes[name])}")
-        yield comment(f"{text}: {_in_words(wishes[name])}")
+        yield comment(f"{text}:", to_copy=_in_words(wishes[name]))
     yield from _services(overrides, replicas)
 
 
@@ -85,9 +85,9 @@ def _services(overrides: Overrides, replicas: Mapping[str, Sequence[Recommendati
     yield "services:" if names else "services: {}"
     for name in names:
         if name in overrides.advised:
-            yield from (f"  {comment(f'{advice.workload_id}: {advice.message}')}" for advice in replicas[name])
+            yield from (comment(f"{advice.workload_id}: {advice.message}", indent=2) for advice in replicas[name])
         if name in overrides.kept:
-            yield "  " + comment(f"{name} extends an advised service, so it gets keys that prevent inheriting")
+            yield comment(f"{name} extends an advised service, so it gets keys that prevent inheriting", indent=2)
         yield indent(as_yaml({name: overrides.keys_of(name)}), "  ").rstrip()
 
 

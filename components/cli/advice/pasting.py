@@ -12,6 +12,7 @@ from components.cli.advice.pods import is_played, pod_patches
 from components.cli.advice.pullpiri import model_blocks
 from components.cli.advice.remarks import without_common_remarks
 from components.cli.advice.spelling import UNKNOWN, Format, comment, lines
+from components.cli.screen import print_to_stderr
 from components.config.manifests.places import Tell
 from schemas.messages.sizing import Recommendation
 
@@ -49,7 +50,7 @@ def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes,
         print(line, file=sys.stderr if stands_alone and line.startswith("#") else sys.stdout)
     if not stands_alone and not sys.stdout.isatty():  # nobody may read the file before it is applied
         for warning in warnings:
-            print(warning, file=sys.stderr)
+            print_to_stderr(warning)
 
 
 def _is_from(form: Format, advice: Recommendation) -> bool:

@@ -60,7 +60,7 @@ def _in_policy(advice: Recommendation, *, has_cpu_label: bool) -> Iterator[str]:
         keys.append(f'memory = "{format_memory(advice.memory_max)}"')
     if keys:
         lead = f"no label can keep the maximum of {advice.workload_id} alone; write this in its [[policy]]"
-        yield comment(f"{lead}: max = {{ {', '.join(keys)} }}")
+        yield comment(f"{lead}:", to_copy=f"max = {{ {', '.join(keys)} }}")
 
 
 def pod_patches(chosen: Sequence[Recommendation], nodes: Nodes) -> Iterator[str]:
@@ -74,6 +74,6 @@ def pod_patches(chosen: Sequence[Recommendation], nodes: Nodes) -> Iterator[str]
         yield from shared_metadata(members, nodes)
         yield "spec:\n  containers:"
         for advice in members:
-            yield f"    {comment(f'{advice.workload_id}: {advice.message}')}"
+            yield comment(f"{advice.workload_id}: {advice.message}", indent=4)
             yield indent(yaml.safe_dump([{"name": (advice.deployment or UNKNOWN).member}]).rstrip(), " " * 4)
             yield indent("\n".join(("resources:", *quantities("limits", advice.recommended))), " " * 6)

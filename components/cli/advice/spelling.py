@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Final
 
-from components.cli.screen import printable
+from components.cli.screen import broken_lines, printable
 from schemas.limits import Limits
 from schemas.messages.node import Deployment
 from schemas.units import MILLICORES_PER_CPU
@@ -25,12 +25,20 @@ class Format(StrEnum):
     CSV = "csv"
 
 
-def comment(text: str) -> str:
-    """Return one line that a shell, a unit file and YAML all ignore.
+def comment(text: str, *, indent: int = 0, to_copy: str = "") -> str:
+    """Return lines that a shell, a unit file and YAML all ignore. `to_copy` follows the text, and stays whole.
 
     In a unit file a backslash at the end continues the line. Pullpiri splits a file at `---`, even in a comment.
     """
-    return "# " + printable(text).rstrip("\\").replace("---", "- - -")
+    lead = " " * indent + "# "
+    parts = broken_lines(_without_separators(text), margin=len(lead))
+    if to_copy:
+        parts.append(f"  {_without_separators(printable(to_copy))}")
+    return "\n".join(lead + part.rstrip("\\ ") for part in parts)
+
+
+def _without_separators(text: str) -> str:
+    return text.replace("---", "- - -")
 
 
 def cpus(millicores: int) -> str:

@@ -9,7 +9,7 @@ from typing import Final
 
 from components.cli.advice.fit import Nodes, combined
 from components.cli.advice.remarks import without_common_remarks
-from components.cli.screen import page, printable, say, show_table
+from components.cli.screen import page, print_to_stderr, printable, say, show_table
 from components.views.words.quantities import lasting, listed
 from components.wording.limits import describe, describe_actual
 from schemas.limits import ROOMS
@@ -34,7 +34,7 @@ def print_csv(chosen: Sequence[Recommendation], nodes: Nodes) -> None:
         remarks = (as_text(advice.message), lacks[advice.node])
         writer.writerow((*names, advice.observed_s, *limits, *remarks, advice.memory_max, advice.cpu_max))
     for warning in nodes.warnings(chosen):
-        print(warning, file=sys.stderr)
+        print_to_stderr(warning)
 
 
 def as_text(cell: str) -> str:

@@ -3,6 +3,7 @@
 import socket
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -22,7 +23,7 @@ from broker.server.secured import (
 )
 from components.cli.errors import CliError, UsageError
 from components.cli.options import PerhapsConfigured
-from components.cli.screen import page, say, show_table
+from components.cli.screen import page, say, show_table, tell
 from components.config.settings import Settings
 from schemas.shell import command
 from schemas.topics import Role
@@ -113,7 +114,9 @@ Give each machine only the folders of its own identities. In the configuration t
   key_file = "{directory}/{{identity}}/key.pem"
 
 Leave {{identity}} as it is. Each component puts its own name there, and commands put cli/USER.
-Run this now, and after each new identity: {broker_config}"""
+Run this now, and after each new identity:
+
+  {broker_config}"""
 
 
 def broker_config(
@@ -177,20 +180,20 @@ def _explain(broker: SecuredBroker, written: Path) -> None:
     names = sorted(map(str, broker.principals))
     guests = f"port {broker.guests_port} for {', '.join(sorted(GUESTS))}"
     has_agent = any(principal.kind is Role.NODE_AGENT for principal in broker.principals)
-    print(f"{written}: mutual TLS on {broker.bind}, port {broker.port}; {guests}")
-    print(f"{broker.folder / 'acl'}: {len(names)} identities: {', '.join(names)}")
+    hint = partial(tell, has_commands=True)
+    hint(f"{written}: mutual TLS on {broker.bind}, port {broker.port}; {guests}")
+    tell(f"{broker.folder / 'acl'}: {len(names)} identities: {', '.join(names)}")
     if not has_agent:
-        print("no node has an identity yet: piriscale certs DIRECTORY node_agent/NODE")
+        hint("no node has an identity yet: piriscale certs DIRECTORY node_agent/NODE")
     if broker.vehicles:
         for vehicle in sorted(broker.vehicles - set(broker.topic_prefixes)):
-            print(f"to let people see {vehicle} through its bridge, add --topic-prefix {vehicle}")
+            hint(f"to let people see {vehicle} through its bridge, add --topic-prefix {vehicle}")
         for prefix in sorted(set(broker.topic_prefixes) - broker.vehicles - {""}):
             remedy = command("piriscale", "certs", "DIRECTORY", f"bridge/{prefix}")
-            print(f"no bridge may publish below {prefix}/ yet: {remedy}")
+            hint(f"no bridge may publish below {prefix}/ yet: {remedy}")
     if broker.owner == "root":
-        print(f"it will run as root: the user mosquitto cannot read {broker.folder}; use --into FOLDER")
-    print(
-        f"start it: {command('mosquitto', '-c', written)}; if it runs already, reload it: kill -HUP its process id"
-    )
-    print("after you add an application or a bridge, restart it")
-    print(FOR_MOSQUITTO_2)
+        hint(f"it will run as root: the user mosquitto cannot read {broker.folder}; use --into FOLDER")
+    hint(f"start it: {command('mosquitto', '-c', written)}")
+    tell("if it runs already, reload it: kill -HUP its process id")
+    tell("after you add an application or a bridge, restart it")
+    tell(FOR_MOSQUITTO_2)

@@ -108,7 +108,7 @@ def check(
     excluded_vehicles: ExcludedVehicles = None,
     excluded_images: ExcludedImages = None,
 ) -> int:
-    """Check a configuration, and the files that create containers.
+    """Check a configuration, or the files of containers.
 
     It needs no broker, and changes nothing. Without such files, it reads the labels of this machine's containers.
     With --data, it compares the limits in the files with what the fleet has needed.

@@ -7,10 +7,10 @@ from typing import Annotated, Final
 import typer
 
 from components.cli.bus.connection import Session, state_of, subscriptions_to
-from components.cli.errors import CliError, UsageError
-from components.cli.options import Configured, Node, OneWorkload, Scope, Workload, one_workload
+from components.cli.errors import CliError
+from components.cli.options import Configured, Node, OneWorkload, Scope, Workload, one_workload, require_names
 from components.cli.pausing import FOR_PAUSING, control_of, policy_manager_ready, scope_of, switch
-from components.cli.screen import printable, remark
+from components.cli.screen import remark, tell
 from components.config.labels.merging import stable_name
 from components.config.settings import Settings
 from components.runtime.messaging.presence import away
@@ -18,7 +18,7 @@ from components.views.state.overview import Overview
 from components.views.words.quantities import joined, listed
 from components.wording.limits import describe, describe_actual, override_remedy
 from schemas.codec import Cleared, Decoded
-from schemas.message import Message, is_name, nearest
+from schemas.message import Message, nearest
 from schemas.messages.node import NodeInfo, NodeSnapshot
 from schemas.messages.operations import ComponentStatus
 from schemas.messages.resources import NodeCapacity, ResourceState
@@ -54,9 +54,9 @@ def _control(settings: Settings, wanted: ScalingControl) -> None:
         overview = session.overview()
         wanted = wanted.model_copy(update={"node": wanted.node and overview.names.present(wanted.node)})
         unconfirmed = switch(session, overview, wanted)
-    print(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
+    tell(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
     if not policy_manager_ready(overview):
-        print("policy_manager is not ready now; this takes effect when it starts")
+        tell("policy_manager is not ready now; this takes effect when it starts")
     for warning in filter(None, (unconfirmed, _unmatched(overview, wanted))):
         remark(f"warning: {warning}")
 
@@ -79,7 +79,7 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
 
     The limits in force stay, unless they are from `scale --for`. Drift is not corrected any more.
     """
-    _must_be_name(workload, node)
+    require_names(workload, node)
     wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
     with Session(settings.broker, wanted) as session:
         overview = session.overview()
@@ -87,9 +87,9 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         node = state.node
         workload = state.workload_id
         unit = overview.measures.report_of((node, workload)).unit
-        override_hint = f"\n{printable(override_remedy(unit, None))}" if unit and unit.overrides else ""
+        override_hint = override_remedy(unit, None) if unit else ""
         if state.desired is None and state.removed is None:
-            print(f"{workload} on {node} has no desired limits; nothing to release{override_hint}")
+            _confirm(f"{workload} on {node} has no desired limits; nothing to release", override_hint)
             return
         answer = _request_release(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
     if answer is None:
@@ -103,7 +103,13 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
     limits = f"its limits stay: {describe_actual(answer.actual)}"
     if answer.floors:
         limits = "what it had on request is taken back, and its other limits stay"
-    print(f"{workload} on {node} is released; {limits}{override_hint}")
+    _confirm(f"{workload} on {node} is released; {limits}", override_hint)
+
+
+def _confirm(result: str, override_hint: str) -> None:
+    tell(result)
+    if override_hint:
+        tell(override_hint, has_commands=True)
 
 
 def _request_release(session: Session, cleared: Cleared) -> ResourceState | None:
@@ -139,7 +145,7 @@ def forget_node(
     force: Annotated[bool, typer.Option("--force", help="Even if its agent runs.")] = False,
 ) -> None:
     """Forget a node that is gone for good."""
-    _must_be_name(node)
+    require_names(node)
     kinds = _RETAINED_OF_A_NODE
     with Session(settings.broker, subscriptions_to(*dict.fromkeys(kinds))) as session:
         messages = (delivery.decoded for delivery in session.retained())
@@ -160,7 +166,7 @@ def forget_node(
         republished = _delete(session, node, gone)
     if republished:
         raise CliError(f"still retained, or published again meanwhile: {', '.join(republished)}")
-    print(f"{node} is forgotten")
+    tell(f"{node} is forgotten")
 
 
 def _delete(session: Session, node: str, gone: Sequence[Cleared]) -> list[str]:
@@ -196,9 +202,3 @@ def _is_of(message: Decoded, node: str) -> bool:
     if isinstance(message, ComponentStatus):
         return message.instance == node and message.component in (Role.NODE_AGENT, Role.METRICS_ADAPTER)
     return getattr(message, "node", None) == node
-
-
-def _must_be_name(*names: str | None) -> None:
-    for name in names:
-        if name is not None and not is_name(name):
-            raise UsageError(f"{name!r} is not a name: letters, digits, '.', '_' and '-', up to 128")

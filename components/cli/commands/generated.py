@@ -11,6 +11,7 @@ import yaml
 
 from components.cli.errors import CliError
 from components.cli.options import Json
+from components.cli.screen import tell
 from schemas.documents import document
 
 _WIDTH: Final = 115
@@ -56,4 +57,4 @@ def systemd_units(
             target.write_text(path.read_text(encoding="utf-8").replace(_COMMAND, str(program)), encoding="utf-8")
         except OSError as error:
             raise CliError(f"cannot write {target}: {error.strerror}") from error
-    print(f"{len(files)} files for systemd are in {directory}; they start {program}")
+    tell(f"{len(files)} files for systemd are in {directory}; they start {program}")

@@ -33,7 +33,7 @@ from components.cli.fleet.reporting import report_left_out
 from components.cli.fleet.rows import Fleet
 from components.cli.fleet.stored import reading_in, stored_vehicles
 from components.cli.options import Configured, Json, OneWorkload, Scope, one_workload
-from components.cli.screen import page, print_to_stderr, printable, say
+from components.cli.screen import page, print_to_stderr, printable, say, tell
 from components.config.settings import Settings
 from components.runtime.database.storage import StorageError
 from components.sizing.store import file_beside, read_moments, read_recommendations
@@ -304,6 +304,6 @@ def _reset(settings: Settings, node: str | None, workload: str) -> None:
             if isinstance(advice, Recommendation) and advice.recommended.empty:
                 waiting.discard(key_of(advice))
             if not waiting:
-                print(printable(f"{workload} on {nodes[0]} is observed anew"))
+                tell(f"{workload} on {nodes[0]} is observed anew")
                 return
     raise CliError("policy_manager did not confirm the reset: see whether it runs", EXIT_TIMED_OUT)

@@ -18,6 +18,8 @@ from components.node_agent.watcher.kernel.brake_files import remove_abandoned
 from components.views.state.newest import Key
 from components.views.state.overview import Overview
 from components.views.words.quantities import in_order, joined
+from components.views.words.reasons import reason_in_a_sentence
+from components.wording.limits import for_people
 from schemas.enums import Reason
 from schemas.messages.scaling import ScalingControl
 
@@ -36,7 +38,7 @@ def restore(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Pause automatic scaling, and return limits to their baselines.
+    """Pause scaling, and return limits to their baselines.
 
     CPU weights return too. A baseline is what the container was created with, or what a person last set. Memory
     that is in use is never taken. Exit code 1 if a limit could not be restored.
@@ -112,8 +114,8 @@ def _notes(overview: Overview, gone: Iterable[Key]) -> Iterable[str]:
 
 def _line(result: Result, *, dry_run: bool) -> str:
     if result.restored:
-        return joined(" ", str(result.change), result.message and f"({result.message})")
-    why = joined(result.reason and f"{result.reason}:", result.message)
+        return joined(" ", str(result.change), result.message and f"({for_people(result.message)})")
+    why = reason_in_a_sentence(result.reason, result.message)
     return f"  {result.change} {'would not be' if dry_run else 'was not'} restored: {why}"
 
 

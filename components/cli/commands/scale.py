@@ -23,7 +23,7 @@ from components.cli.errors import (
 )
 from components.cli.options import Configured, Json, Node, Workload
 from components.cli.restoring.plan import changes, without_loans
-from components.cli.screen import page, remark, say, styled
+from components.cli.screen import page, remark, say, styled, tell
 from components.runtime.messaging.manual_action import CREATED_ID, RESTORE_ID, action_of, warnings_about
 from components.runtime.messaging.releases import describe_mix
 from components.views.words.reasons import reason_in_a_sentence
@@ -140,7 +140,10 @@ def _return_to_created(
     where = {"node": state.node, "workload_id": state.workload_id}
     if not changed:
         text = f"{state.workload_id} on {state.node} has no limit that piriscale has set; nothing to undo"
-        print(json.dumps({**where, "outcome": ActionOutcome.COMPLETED, "message": text}) if as_json else text)
+        if as_json:
+            print(json.dumps({**where, "outcome": ActionOutcome.COMPLETED, "message": text}))
+        else:
+            tell(text)
         return EXIT_OK
     cause = Cause(type=CauseType.CLI, message="back to the created limits")
     action = action.model_copy(update={**where, "target": desired.merged(created).only(changed), "cause": cause})
@@ -212,10 +215,11 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
                     _show_end(screen, action, status, elapsed_ms, as_json=as_json)
                 return EXIT_OF.get(status.outcome, EXIT_NOT_DONE)
             if last != (status.phase, status.message):
+                is_repeat = last is not None and last[1] == status.message
                 last = (status.phase, status.message)
                 lead = f"  {status.phase:<11}{elapsed_ms:>7} ms  "
                 # While it confirms, the message only has the kernel's values, which the last line shows in words.
-                detail = "" if status.phase is Phase.CONFIRMING else for_people(status.message)
+                detail = "" if is_repeat or status.phase is Phase.CONFIRMING else for_people(status.message)
                 show((lead + detail).rstrip(), indent=len(lead))
     except KeyboardInterrupt:
         remark(f"the action {action.action_id} goes on; see `piriscale status`")

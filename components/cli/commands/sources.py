@@ -12,6 +12,7 @@ import typer
 from rich.text import Text
 
 from broker.bus import Subscription
+from components.cli.advice.spelling import comment
 from components.cli.bus.connection import Session, now_ms, subscriptions_to
 from components.cli.errors import CliError, UsageError
 from components.cli.options import Configured, Json, Scope
@@ -218,7 +219,9 @@ def _show_offers(url: str, workload: str, ca_file: Path | None, *, as_json: bool
     rows = [(offer.name, offer.type, offer.unit, offer.read_as, ", ".join(offer.labels)) for offer in offers]
     probed = f"no metrics there, but it can be probed: it answered in {1000 * answer.took_s:.1f} ms"
     show_table(page(), "", ("METRIC", "TYPE", "UNIT", "READ AS", "LABELS"), rows, none=probed)
-    print(f"\n# {printable(remark)}" if remark else "")
+    print()
+    if remark:
+        print(comment(remark))
     print("[[source]]", *(f"{key} = {_toml(value)}" for key, value in entry.items()), sep="\n")
 
 

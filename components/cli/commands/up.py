@@ -27,7 +27,7 @@ from components.cli.bus.identity import configured_options, connector_for, optio
 from components.cli.bus.private_socket import SOCKET_VARIABLE, stands_behind
 from components.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.cli.options import Configured, load
-from components.cli.screen import remark
+from components.cli.screen import GAP, broken_lines, remark
 from components.cli.skipping import Tell, run_skippable
 from components.config.settings import Settings
 from components.runtime.shell.exposition import CertificateCollector
@@ -57,7 +57,10 @@ _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _RELOAD: Final = "restarting with the present configuration"
 SUBJECTS_MAX: Final = 1000
 """The newest line is remembered for this many workloads, nodes and components, to detect repeats."""
-_LOGGED_FIELDS: Final = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
+_LOGGED_FIELDS: Final = (
+    *("action_id", "event_id", "node", "workload_id"),
+    *("phase", "outcome", "verdict", "sync_state", "reason"),
+)
 """Fields that tell a reader of the log what a message is about, and how it went."""
 _TROUBLE: Final = (Level.WARN, Level.BAD)
 
@@ -425,19 +428,25 @@ def _announce(
     public = managed.public if managed else None
     private = managed.private if managed else None
     address = configured_options(settings.broker) if settings.broker.needs_private else options
-    where = f"{address}, log in {public.log_file}" if public else str(address)
-    rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
+    prefix = f", topics under {options.topic_prefix}/" if options.topic_prefix else ""
+    rows = [("broker", f"{address}{prefix}")]
+    if public:
+        rows.append(("  its log", str(public.log_file)))
     if public and public.socket:
-        mount = command("-v", f"{public.socket.parent}:/run/mqtt:ro")
-        rows.append(("socket", f"{public.socket}; for a container: {mount}"))
+        rows.append(("  its socket", str(public.socket)))
+        rows.append(("  for a container", command("-v", f"{public.socket.parent}:/run/mqtt:ro")))
     if settings.broker.needs_private:
-        log = f", log in {private.log_file}" if private else ""
-        rows.append(("private", f"{options} takes actions, pauses and modes{log}"))
+        rows.append(("private broker", f"{options}, for actions, pauses and modes"))
+    if private:
+        rows.append(("  its log", str(private.log_file)))
     rows += [*places_of(shell.component, settings, is_private=is_private) for shell in process.shells]
     if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
         rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))
     if process.metrics_port:
         rows.append(("metrics", f"http://{settings.metrics.host}:{process.metrics_port}/metrics, /healthz"))
-    width = max(len(name) for name, _ in rows)
-    lines = (f"{name:{width}}  {place}" for name, place in rows)
-    print(f"piriscale {__version__}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)
+    width = max(len(name) for name, _ in rows) + GAP
+    print(f"piriscale {__version__}")
+    for name, place in rows:
+        lines = broken_lines(place, margin=width, indent=0, has_commands=True)
+        print(name.ljust(width) + f"\n{' ' * width}".join(lines))
+    print("Ctrl-C ends it.", flush=True)

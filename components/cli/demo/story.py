@@ -70,7 +70,7 @@ def demo(
     simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Watch services get more CPU, and survive their memory peaks.
+    """Watch services get through peaks of CPU and memory.
 
     Exit code 0 means that the kernel's CPU limit rose to the desired one and was still enough in the second peak,
     each scaled service survived its memory peak, and most answers were in time in the peaks that overlap.

@@ -16,7 +16,7 @@ from typing import Final, NoReturn
 from components.cli.bus.connection import Session, now_ms, subscriptions_to
 from components.cli.errors import EXIT_OK
 from components.cli.options import Configured, Json, OneWorkload, Scope, one_workload
-from components.cli.screen import printable, remark
+from components.cli.screen import broken_lines, printable, remark
 from components.cli.watch.live import LiveOverview
 from components.views.findings.attention import CONNECTION, AttentionItem, all_clear, attention, notes
 from components.views.state.overview import SUBSCRIBED
@@ -102,6 +102,8 @@ class Lines:
             named = event.workload and event.node and event.kind != "attention"
             about = f"{event.workload} on {event.node}: " if named else ""
             line = printable(f"{at} {event.level:<5} {about}{event.text}")
+            if sys.stdout.isatty():  # without a terminal, scripts rely on one line for each change
+                line = "\n".join(broken_lines(line))
         print(line, flush=True)
 
     def _shows(self, item: AttentionItem | Event) -> bool:

@@ -205,7 +205,8 @@ def text_of(file: Path, bytes_max: int) -> str:
             raise ManifestError(f"{file}: more than {bytes_max} bytes; split it")
         return read_text(file, bytes_max)
     except (OSError, UnicodeError) as error:
-        raise ManifestError(f"{file}: cannot be read: {error}") from error
+        why = getattr(error, "strerror", None) or error
+        raise ManifestError(f"{file}: cannot be read: {why}") from error
 
 
 def documents(file: Path, bytes_max: int, tell: Tell = to_log) -> list[Place]:

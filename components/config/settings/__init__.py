@@ -299,7 +299,8 @@ def load_settings(path: Path | None) -> Settings:
     try:
         body = read_toml(path)
     except (OSError, ValueError) as error:
-        raise SettingsError(f"{path}: {error}") from error
+        why = getattr(error, "strerror", None) or error
+        raise SettingsError(f"{path}: {why}") from error
     try:
         settings = Settings.model_validate(body)
         settings._unreachable = (  # noqa: SLF001 - same module

@@ -13,6 +13,16 @@ from schemas.messages.performance import PerfEffect, PerfOutcome, PerfState
 from schemas.messages.scaling import Cause, ScalingAction, ScalingStatus
 
 BY_PEOPLE: Final = (CauseType.CLI, CauseType.EXTERNAL)
+_USUAL_MOTIVE: Final = {
+    CauseType.PERF: "it was late or near its limit",
+    CauseType.RECONCILE: "its desired limits had to be applied again",
+    CauseType.RESTORE: "a raise had to go back",
+    CauseType.LEND: "unused capacity was handed on",
+    CauseType.RETURN: "a loan ended",
+    CauseType.MODE: "a vehicle mode began or ended",
+    CauseType.STARTUP_BOOST: "its start began or ended",
+    CauseType.ANNOUNCEMENT: "an announced peak began or ended",
+}
 
 
 def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
@@ -61,6 +71,13 @@ def name_of_cause(cause: Cause) -> str:
 def why_of(cause: Cause | None) -> str:
     """Say why an action was asked for. The text is empty if its sender did not say."""
     return for_people(cause.message or "") if cause else ""
+
+
+def usual_motive(cause: Cause) -> str:
+    """Say why an automatic action of this type is asked for. It stands in if the sender gave no reason."""
+    if cause.instant_from is not None or cause.preallocation:
+        return ""  # the words for the change itself name these two
+    return _USUAL_MOTIVE.get(cause.type, "")
 
 
 def root_reason(end: ScalingStatus | PerfOutcome | PerfState) -> Reason | None:

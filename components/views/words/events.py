@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from schemas.enums import ActionOutcome, ConnectionState, EventOutcome, SyncState
+from schemas.enums import ActionOutcome, ConnectionState, EventOutcome, Reason, SyncState
 
 
 class Level(StrEnum):
@@ -31,6 +31,9 @@ class Event:
     text: str
     node: str | None = None
     workload: str | None = None
+    code: str | None = None
+    """This is the outcome of an action or of a performance event, or the state of a workload's limits."""
+    reason: Reason | None = None
 
 
 LEVEL_OF_STATE: Final = {

@@ -4,18 +4,21 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from components.views.words.decisions import (
+    BY_PEOPLE,
     for_how_long,
+    for_whom,
     is_observed,
-    name_of_cause,
     proposal_of,
     result_of,
+    usual_motive,
     verdict_of,
     why_of,
     would,
 )
 from components.views.words.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Event, Level
 from components.views.words.instant import as_status, describe_instant, only_records
-from components.views.words.quantities import describe_indicators, joined, listed, within
+from components.views.words.quantities import explain_indicators, joined, listed, within
+from components.views.words.reasons import explain_reason
 from components.wording.limits import describe, describe_actual, describe_amount, for_people
 from schemas.codec import Cleared, Decoded
 from schemas.enums import (
@@ -26,6 +29,7 @@ from schemas.enums import (
     OnShortage,
     Phase,
     Reason,
+    SyncState,
     UpdateResult,
     Verdict,
 )
@@ -70,6 +74,19 @@ CHAIN: Final[tuple[type[Message], ...]] = get_args(ChainMessage)
 TEXT_MAX: Final = 400
 
 LEVEL_OF_VERDICT: Final = {Verdict.SYNCHRONIZED: Level.GOOD, Verdict.RETRY: Level.WARN, Verdict.FAILED: Level.BAD}
+_TITLE_OF_VERDICT: Final = {
+    Verdict.SYNCHRONIZED: "verified",
+    Verdict.RETRY: "to be tried again",
+    Verdict.FAILED: "given up",
+}
+_TITLE_OF_STATE: Final = {
+    SyncState.UNKNOWN: "no limits to enforce",
+    SyncState.PENDING: "new limits pending",
+    SyncState.APPLYING: "applying new limits",
+    SyncState.SYNCHRONIZED: "desired limits in force",
+    SyncState.DRIFT_DETECTED: "limits drifted",
+    SyncState.FAILED: "desired limits not in force",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +134,9 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
             return _event_of_system(message, now_ms)
     title, text, level = _words(message)
     line = for_people(f"{title}: {text}" if text else title)[:TEXT_MAX]
-    return Event(now_ms, level, kind, line, message.node, message.workload_id)
+    code = getattr(message, "outcome", None) or getattr(message, "sync_state", None)
+    reason = getattr(message, "reason", None)
+    return Event(now_ms, level, kind, line, message.node, message.workload_id, code, reason)
 
 
 def _proposed(action: ScalingAction | ScalingStatus) -> str:
@@ -196,7 +215,7 @@ def step_of(message: ChainMessage) -> Step:
 
 
 def _words(message: ChainMessage) -> _Words:
-    why = joined(getattr(message, "reason", None), getattr(message, "message", None))
+    why = explain_reason(getattr(message, "reason", None), getattr(message, "message", None))
     if isinstance(message, InstantChange):
         return *describe_instant(as_status(message, 0)), Level.GOOD
     if isinstance(message, _Performance):
@@ -213,7 +232,7 @@ def _of_performance(message: _Performance) -> _Words:
         case PerfDegraded() | PerfRecovered():
             return _of_perf_event(message)
         case PerfOutcome():
-            text = joined(message.reason or message.outcome, message.message)
+            text = explain_reason(message.reason, message.message) or _in_lower_case(message.outcome)
             return (
                 "outcome reported" if message.action_id else "no scaling",
                 text,
@@ -230,12 +249,13 @@ def _of_perf_event(event: PerfDegraded | PerfRecovered) -> _Words:
         strain = event.strain
     usage = ""
     if event.usage:
-        usage = f"uses {describe_amount(within(event.usage, event.limits, strain.real_time_cpu))}"
-    limits = f"of {describe_actual(event.limits)}" if event.limits else ""
+        usage = f"it uses {describe_amount(within(event.usage, event.limits, strain.real_time_cpu))}"
+    limits = f"its limits are {describe_actual(event.limits)}" if event.limits else ""
     kills = ""
     if strain.oom_kills:
         kills = f"{strain.oom_kills} OOM {'kills' if strain.oom_kills > 1 else 'kill'}"
-    text = listed(kills, describe_indicators(event.indicators), joined(usage, limits))
+    missed = [indicator for indicator in event.indicators if indicator.over]
+    text = listed(kills, explain_indicators(missed or event.indicators), usage, limits)
     if isinstance(event, PerfDegraded):
         return "degraded", text, Level.WARN
     ending = event.ending or Ending.RECOVERED
@@ -245,26 +265,11 @@ def _of_perf_event(event: PerfDegraded | PerfRecovered) -> _Words:
 def _of_action(message: _Action, why: str) -> _Words:
     match message:
         case ScalingAction():
-            before = f"{describe(message.current.only(set(message.target.by_name)))} →" if message.current else ""
-            waits = (
-                f", waits up to {message.wait_s:g} s for capacity"
-                if message.on_shortage is OnShortage.WAIT
-                else ""
-            )
-            text = joined(
-                before, describe(message.target), for_how_long(message), f"({name_of_cause(message.cause)}{waits})"
-            )
-            text += f", for {message.cause.for_workload}" if message.cause.for_workload else ""
-            text = listed(text, why_of(message.cause))
-            return "dry run requested" if message.dry_run else "action requested", text, Level.BUSY
+            return "dry run requested" if message.dry_run else "action requested", _request(message), Level.BUSY
         case Reconcile() if message.instant_from is not None:
-            return (
-                "instant change recorded",
-                f"generation {message.generation}: {describe(message.desired)}",
-                Level.BUSY,
-            )
+            return "instant change recorded", describe(message.desired), Level.BUSY
         case Reconcile():
-            text = f"{describe(message.desired)} again, generation {message.generation} ({message.cause})"
+            text = f"{describe(message.desired)} again ({_in_lower_case(message.cause)})"
             return "reconcile requested", text, Level.WARN
         case ScalingStatus() if message.outcome is not None:
             now = (
@@ -272,7 +277,7 @@ def _of_action(message: _Action, why: str) -> _Words:
                 if message.actual and not message.dry_run
                 else ""
             )
-            title = name_of_outcome(message.outcome, message.reason) + _qualifier(message)
+            title = _in_lower_case(name_of_outcome(message.outcome, message.reason)) + _qualifier(message)
             return title, listed(why, now), level_of_outcome(message.outcome, message.reason, message.cause)
         case ScalingStatus():
             by = f"for {message.asked_by}" if message.asked_by and message.phase is Phase.ACCEPTED else ""
@@ -281,6 +286,22 @@ def _of_action(message: _Action, why: str) -> _Words:
                 joined(why, by),
                 Level.WARN if message.phase is Phase.WAITING else Level.BUSY,
             )
+
+
+def _request(action: ScalingAction) -> str:
+    """Say which limits an action asks for, and why."""
+    cause = action.cause
+    before = f"{describe(action.current.only(set(action.target.by_name)))} →" if action.current else ""
+    manual = "by hand" if cause.type is CauseType.CLI else "by another program"
+    change = joined(before, describe(action.target), for_how_long(action))
+    if cause.type in BY_PEOPLE:
+        change += f", {manual}"
+    waits = f"it waits up to {action.wait_s:g} s for capacity" if action.on_shortage is OnShortage.WAIT else ""
+    return listed(for_whom(change, cause), why_of(cause) or usual_motive(cause), waits)
+
+
+def _in_lower_case(code: str) -> str:
+    return code.lower().replace("_", " ")
 
 
 def _qualifier(status: ScalingStatus) -> str:
@@ -301,19 +322,20 @@ def _of_admission(message: _Admission, why: str) -> _Words:
             room = f"available {describe_amount(message.available)}" if message.available else ""
             if message.allowed:
                 return "capacity granted", listed(message.message, room), Level.BUSY
-            return "capacity refused", joined(message.reason, message.message or room), Level.WARN
+            return "capacity refused", explain_reason(message.reason, message.message or room), Level.WARN
         case DesiredRequest() if message.operation is DesiredOperation.ABANDON:
             return "abandon requested", _again(message.attempt), Level.BUSY
         case DesiredRequest():
             return "record requested", joined(describe(message.target), _again(message.attempt)), Level.BUSY
         case DesiredReply() if message.success:
-            return (
-                "recorded",
-                joined(f"generation {message.generation}:", describe(message.desired), message.verdict),
-                Level.BUSY,
-            )
+            return "recorded", listed(describe(message.desired), _verdict(message)), Level.BUSY
         case DesiredReply():
-            return "not recorded", joined(why, message.verdict), Level.WARN
+            return "not recorded", listed(why, _verdict(message)), Level.WARN
+
+
+def _verdict(reply: DesiredReply) -> str:
+    """Return how the action has ended, if the reply says so."""
+    return _TITLE_OF_VERDICT[reply.verdict] if reply.verdict else ""
 
 
 def _of_update(message: _Update, why: str) -> _Words:
@@ -331,14 +353,13 @@ def _of_update(message: _Update, why: str) -> _Words:
             return title, listed(why, _in_force(message.actual)), Level.WARN
         case ActualReport():
             level = Level.BUSY if message.result is UpdateResult.SUCCESS else Level.WARN
-            return "reported", listed(joined(message.result, why), _in_force(message.actual)), level
+            return "reported", listed(_in_lower_case(message.result), why, _in_force(message.actual)), level
         case ActualReply() if message.reason is Reason.SUPERSEDED:
             return "judged", why, Level.QUIET
         case ActualReply():
-            title = "verified" if message.verdict is Verdict.SYNCHRONIZED else "judged"
-            return title, joined(message.verdict, why), LEVEL_OF_VERDICT[message.verdict]
+            return _TITLE_OF_VERDICT[message.verdict], why, LEVEL_OF_VERDICT[message.verdict]
         case ResourceState():
-            return str(message.sync_state), why, LEVEL_OF_STATE[message.sync_state]
+            return _TITLE_OF_STATE[message.sync_state], why, LEVEL_OF_STATE[message.sync_state]
 
 
 def name_of_outcome(outcome: str, reason: Reason | None) -> str:

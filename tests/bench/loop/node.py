@@ -30,7 +30,8 @@ class Node:
         """What `--format podman` prints for each of several containers. A comment before each names it."""
         printed = self._recommend("--format=podman", *words)
         return {
-            name: shlex.split(line) for name, line in re.findall(r"^# (\S+) on .*\n(--.*)", printed, re.MULTILINE)
+            name: shlex.split(line)
+            for name, line in re.findall(r"^# (\S+) on .*\n(?:#  .*\n)*(--.*)", printed, re.MULTILINE)
         }
 
     def flags_of(self, name):

@@ -143,7 +143,7 @@ def test_pullpiri_gets_only_its_models_each_with_its_place(printed, tmp_path):
     (tmp_path / "car.yaml").write_text(model + '    resources: {requests: {cpu: "0.5", memory: 32Mi}}')
     advised = [advice("car_map", tool="pullpiri", member="map"), advice("apiserver")]
     text = printed(Format.PULLPIRI, advised, [tmp_path])
-    assert f"model car, container map, in {tmp_path}/car.yaml:5" in text
+    assert re.search(rf"model car, container map, in[\s#]+{tmp_path}/car.yaml:5", text)
     assert "`terminate` it and then `launch` it" in text and "apiserver" not in text
     (tmp_path / "car.yaml").write_text(model + "".join(f"    {line}\n" for line in text.splitlines()))
     pasted = read_models([tmp_path])["car_map"]
@@ -204,4 +204,4 @@ def test_a_pod_whose_labels_mean_another_member_gets_a_policy_and_no_label(print
     passed_over = falling("car-map", 128, 512, member="map").model_copy(update={"labels_are_anothers": True})
     text = printed(Format.KUBE, [passed_over, advice("car-db", member="db")])
     assert "metadata" not in yaml.safe_load(text)
-    assert 'car-map alone; write this in its [[policy]]: max = { memory = "512Mi" }' in text
+    assert 'write this in its [[policy]]:\n#   max = { memory = "512Mi" }' in text

@@ -92,7 +92,7 @@ def test_a_lender_gets_back_what_it_has_lent(tmp_path, selection):
         ((), 2, "name one workload"),
         (("sim-1", "--all"), 2, "name one workload"),
         (("sim-1", "--workload", "sim-2"), 2, "not both"),
-        (("no/name",), 2, "workload"),
+        (("no/name",), 2, "is not a name"),
         (("sim-9",), 1, "sim-9 is neither a workload"),
         (("--all", "--node", "hpc-9"), 1, "the node hpc-9 is not known"),
     ],

@@ -92,7 +92,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.type("610m")
         pane.press("Enter")
         pane.wait("action requested: 0.61 CPU")
-        pane.wait("COMPLETED: now 0.61 CPU")
+        pane.wait("completed: now 0.61 CPU")
 
         pane.press("p")
         pane.wait("0.61 · paused")

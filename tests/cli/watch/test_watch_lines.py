@@ -33,12 +33,12 @@ def test_a_scaling_is_told_line_by_line(system: Configuration) -> None:
 
         assert system.cli("scale", "sim-3", "--cpu", "444m").exit_code == 0
 
-        lines = lines_until(child, "COMPLETED")
+        lines = lines_until(child, "completed")
         assert child.end(signal.SIGINT) == 0
     words = [line.split("Z ", 1)[1].rstrip() for line in lines]
-    assert words[0] == f"busy  sim-3 on {NODE}: action requested: 0.44 CPU (CLI)"
-    assert f"good  sim-3 on {NODE}: SYNCHRONIZED" in words
-    assert words[-1].startswith(f"good  sim-3 on {NODE}: COMPLETED: now 0.44 CPU, ")
+    assert words[0] == f"busy  sim-3 on {NODE}: action requested: 0.44 CPU, by hand"
+    assert f"good  sim-3 on {NODE}: desired limits in force" in words
+    assert words[-1].startswith(f"good  sim-3 on {NODE}: completed: now 0.44 CPU, ")
     assert child.err == ""
     assert "\x1b" not in child.out
 
@@ -52,7 +52,7 @@ def test_as_json_each_line_is_an_object(system: Configuration) -> None:
 
     assert documents[0]["kind"] == "action"
     assert (documents[-1]["node"], documents[-1]["workload"]) == (NODE, "sim-3")
-    assert documents[-1]["level"] == "good"
+    assert (documents[-1]["level"], documents[-1]["code"]) == ("good", "COMPLETED")
     assert documents[-1]["at_ms"] > NOW_MS - 10**12
 
 
@@ -119,10 +119,20 @@ def test_what_strangers_sent_cannot_pretend_to_be_a_line(capsys: pytest.CaptureF
     assert len(capsys.readouterr().out.splitlines()) == 1
 
 
+@pytest.mark.parametrize(("on_terminal", "count"), [(False, 1), (True, 3)])
+def test_a_long_line_is_broken_only_on_a_terminal(capsys, monkeypatch, on_terminal, count) -> None:
+    monkeypatch.setenv("COLUMNS", "100")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: on_terminal)
+
+    Lines(as_json=False).event(Event(NOW_MS, Level.BAD, "state", "word " * 40))
+
+    assert len(capsys.readouterr().out.splitlines()) == count
+
+
 def test_with_a_bare_name_only_that_workload_is_told(system: Configuration) -> None:
     with system.child("watch", "sim-3") as child:
         lines_until(child, "all is well")
         for name in ("sim-1", "sim-3"):
             assert system.cli("scale", name, "--cpu", "442m").exit_code == 0
-        lines = lines_until(child, "COMPLETED")
+        lines = lines_until(child, "completed")
     assert all("sim-3 on" in line for line in lines)

@@ -83,7 +83,7 @@ def advise_compose(tools, printed, before, by_service, file="advice.yaml"):
     advised = {name: by_service[service] for name, service in services.items() if service in by_service}
     output = printed(Format.COMPOSE, advised)
     Path(file).write_text(output.out)
-    options = shlex.split(re.search(r": podman-compose (.*) up -d$", output.out, re.MULTILINE)[1])
+    options = shlex.split(re.search(r"^#   podman-compose (.*) up -d$", output.out, re.MULTILINE)[1])
     options[options.index("THIS-FILE")] = str(Path(file).absolute())
     by_hand = dict(re.findall(r"no override can give (\S+) its advice; .* at (\S+):\d+: ", output.err))
 
