@@ -22,7 +22,7 @@ _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if ki
 """If several kinds have the same unit, the first one formats it."""
 _QUANTITY: Final = re.compile(rf"(?<![\w.-])([0-9]{{1,15}})({'|'.join(map(re.escape, _BY_UNIT))})(?![\w-]|\.\w)")
 """Matches an exact quantity, such as "500m" or "512Mi", but not the same letters within a name."""
-_FIELD: Final = re.compile(rf"(?<![\w.-])({'|'.join(ROOMS)})(?= [0-9]| unlimited)")
+_FIELD: Final = re.compile(rf"(?<![\w.-])({'|'.join(KINDS)})(?= [0-9]| unlimited)")
 """Matches the name of a field where it stands before a value, as in "cpu_limit 500m"."""
 _VERBATIM: Final = re.compile(r"""(\bwrite [^;)]*|(?<!\w)'[^']*'(?!\w)|"[^"]*")""")
 """Matches text that somebody wrote or is told to write. It is never converted, as "512m" may mean memory there."""
@@ -99,7 +99,8 @@ def for_people(message: str) -> str:
 
 
 def _plain_field(match: re.Match[str]) -> str:
-    return f"{KINDS[match[1]].noun} limit"
+    name = match[1]
+    return f"{KINDS[name].noun} limit" if name in ROOMS else KINDS[name].noun
 
 
 def _plain_quantity(match: re.Match[str]) -> str:

@@ -173,7 +173,7 @@ def test_one_scaling_can_be_looked_at_step_by_step_from_the_metric_on() -> None:
 
     titles = [step["title"] for step in document["steps"]]
     assert titles[0] == "degraded" and titles[-1] == "outcome reported"
-    assert "450 > 300 ms" in document["steps"][0]["text"]
+    assert "450 ms (threshold 300)" in document["steps"][0]["text"]
     assert [step["since_start_ms"] for step in document["steps"]] == pytest.approx([0, 20, 40, 60, 80])
     assert desk.ask(Query("timeline", ("e-1",))) == document
 

@@ -92,7 +92,7 @@ def test_quantities_are_rewritten_and_names_that_look_like_them_are_not() -> Non
 
 def test_the_unit_of_every_kind_is_rewritten() -> None:
     exact = str(Limits(cpu_limit=500, memory_limit=64, cpu_burst=20_000))
-    assert for_people(exact) == "CPU limit 0.5, memory limit 64 MiB, cpu_burst 20 ms"
+    assert for_people(exact) == "CPU limit 0.5, memory limit 64 MiB, burst 20 ms"
 
 
 @pytest.mark.parametrize("metric", ["latency_ms", "throughput"])

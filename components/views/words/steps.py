@@ -281,9 +281,10 @@ def _of_action(message: _Action, why: str) -> _Words:
             return title, listed(why, now), level_of_outcome(message.outcome, message.reason, message.cause)
         case ScalingStatus():
             by = f"for {message.asked_by}" if message.asked_by and message.phase is Phase.ACCEPTED else ""
+            only_repeats_limits = message.phase is Phase.CONFIRMING and message.reason is None
             return (
                 str(message.phase),
-                joined(why, by),
+                "" if only_repeats_limits else joined(why, by),
                 Level.WARN if message.phase is Phase.WAITING else Level.BUSY,
             )
 
@@ -351,9 +352,10 @@ def _of_update(message: _Update, why: str) -> _Words:
                 return "applied and read back", listed(why, _in_force(message.actual)), Level.GOOD
             title = "partly applied" if message.partial else "not applied"
             return title, listed(why, _in_force(message.actual)), Level.WARN
+        case ActualReport() if message.result is UpdateResult.SUCCESS:
+            return "reported", _in_force(message.actual), Level.BUSY
         case ActualReport():
-            level = Level.BUSY if message.result is UpdateResult.SUCCESS else Level.WARN
-            return "reported", listed(_in_lower_case(message.result), why, _in_force(message.actual)), level
+            return "reported", listed(_in_lower_case(message.result), why, _in_force(message.actual)), Level.WARN
         case ActualReply() if message.reason is Reason.SUPERSEDED:
             return "judged", why, Level.QUIET
         case ActualReply():
