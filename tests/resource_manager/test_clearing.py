@@ -9,6 +9,7 @@ from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState, V
 from schemas.limits import Limits
 from schemas.messages.node import NodeInfo
 from schemas.messages.resources import (
+    Fence,
     Reconcile,
     ResourceState,
 )
@@ -54,6 +55,75 @@ def test_a_correction_on_its_way_is_waited_for_before_a_release(bench: ResourceM
     assert bench.state().desired is None
     bench.advance(60)
     assert bench.all(Reconcile) == []
+
+
+def _with_a_correction(bench: ResourceManagerDriver) -> Reconcile:
+    bench.scaled(cpu_limit=2500)
+    bench.snapshot(container("cam", 700, 1024), NAV)
+    return bench.only(Reconcile)
+
+
+def _fail(bench: ResourceManagerDriver, sent: Reconcile, reason: Reason, **told) -> None:
+    """End a correction, with all its attempts. Without a `fence`, the agent has not answered."""
+    attempt = sent.attempt
+    while bench.component.ledger.workloads[NODE, "cam"].reconcile is not None:
+        fence = Fence(generation=sent.generation, attempt=attempt) if told else None
+        bench.fails(
+            sent.action_id, generation=sent.generation, attempt=attempt, reason=reason, fence=fence, **told
+        )
+        attempt += 1
+
+
+@pytest.mark.parametrize("reason", [Reason.SUPERSEDED, Reason.NODE_UNAVAILABLE])
+def test_a_correction_without_the_agents_result_keeps_its_room_until_the_next_one(bench, reason) -> None:
+    """It may have been written, so the last known limit may be far too low."""
+    _fail(bench, _with_a_correction(bench), reason)
+
+    bench.deliver(STATE_OF_CAM)
+
+    assert bench.state().desired == Limits(cpu_limit=2500)
+    assert bench.capacity().allocated.cpu == 5500
+    while not bench.all(Reconcile):
+        bench.advance(1)
+    bench.reconciled(bench.only(Reconcile))
+    bench.deliver(STATE_OF_CAM)
+    assert bench.state().desired is None
+    assert bench.state().baselines["cpu_limit"].value == 2500
+    assert bench.capacity().allocated.cpu == 5500
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_a_correction_that_the_agent_has_failed_delays_a_release_only_while_podman_may_write(bench, is_busy):
+    sent = _with_a_correction(bench)
+    _fail(bench, sent, Reason.RUNTIME_ERROR, actual=Limits(cpu_limit=700, memory_limit=1024))
+    fence = bench.component.ledger.workloads[NODE, "cam"].fence
+    bench.snapshot(container("cam", 700, 1024, busy=is_busy, fence=fence.key), NAV)
+
+    bench.deliver(STATE_OF_CAM)
+
+    assert (bench.state().desired is not None) is is_busy
+
+
+def test_a_release_does_not_wait_for_an_instant_change_that_was_never_sent(bench: ResourceManagerDriver) -> None:
+    recorded = bench.recorded(cpu_limit=2500)
+    bench.fails(generation=recorded.generation, reason=Reason.INVALID_TARGET)
+    bench.advance(1)
+    _fail(bench, bench.only(Reconcile), Reason.RUNTIME_ERROR, actual=CAM.actual)
+    bench.snapshot(container("cam", 2200, instant=Limits(cpu_limit=2200)), NAV)
+    assert bench.state().desired.cpu_limit == 2200
+
+    bench.deliver(STATE_OF_CAM)
+
+    assert bench.state().desired is None
+
+
+def test_a_release_does_not_wait_for_an_agent_that_is_away(bench: ResourceManagerDriver) -> None:
+    _fail(bench, _with_a_correction(bench), Reason.NODE_UNAVAILABLE)
+    bench.agent_is(ConnectionState.LOST)
+
+    bench.deliver(STATE_OF_CAM)
+
+    assert bench.state().desired is None
 
 
 def test_the_echo_of_our_own_deletion_from_before_a_restart_releases_nothing(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from schemas.codec import Cleared
 from schemas.enums import Reason, SyncState
 from schemas.limits import Amount, Limits
 from schemas.message import LARGEST_INTEGER
-from schemas.messages.resources import CREDIBLE_MAX, Reconcile, ResourceState
+from schemas.messages.resources import CREDIBLE_MAX, Fence, Reconcile, ResourceState
 from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container, settings
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
@@ -211,6 +211,7 @@ def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: Resourc
             generation=record.generation,
             reason=Reason.INVALID_TARGET,
             attempt=under_way.attempt,
+            fence=Fence(generation=record.generation, attempt=under_way.attempt),
         )
     assert healthy.component.ledger.active
 

@@ -28,9 +28,21 @@ def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
 
     Rows that wait for a refused rollback do not count, because they could wait for ever.
     """
+    is_retried = record.key in work.live.retry_at
+    if record.reconcile is not None or (is_retried and _may_have_been_written(work, record)):
+        return False
     rows = work.ledger.active_rows(record.key)
-    refused = record.key in work.live.retry_at and all(row.stage is Stage.ROLLING_BACK for row in rows)
-    return record.reconcile is None and (not rows or refused)
+    return not rows or (is_retried and all(row.stage is Stage.ROLLING_BACK for row in rows))
+
+
+def _may_have_been_written(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Return whether a correction has ended without the agent's result, which the next one will bring.
+
+    The limits in force may then be higher than the last known ones, which are all that counts after a release.
+    """
+    is_answered = record.fence is not None and record.fence.key >= (record.generation, record.attempt)
+    can_be_asked = record.running and work.agent(record.node).reachable
+    return record.attempt > 0 and can_be_asked and (record.busy or not is_answered)
 
 
 def _leave_to_owner(record: WorkloadRecord, now_ms: int) -> WorkloadRecord:
