@@ -9,6 +9,8 @@ WANTED_ERROR: Final = 0.05
 """An estimate from the throttled time can be too high by this share."""
 PEAK_ERROR: Final = 0.2
 """The peak of a fast sample can be too high by this many CPUs, because the kernel counts CPU time in ticks."""
+MEAN_ERROR: Final = 0.05
+"""The mean of several seconds can be too high by this many CPUs."""
 
 
 def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | None:
@@ -29,3 +31,8 @@ def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | No
 def from_peak(millicores: int) -> int:
     """Return the smallest number of threads that can use this much CPU."""
     return math.ceil(millicores / MILLICORES_PER_CPU - PEAK_ERROR)
+
+
+def from_mean(millicores: float) -> int:
+    """Return the smallest number of threads that can use this much CPU for several seconds."""
+    return math.ceil(millicores / MILLICORES_PER_CPU - MEAN_ERROR)

@@ -1,7 +1,7 @@
 """Turns the samples of one run of a container into the CPU and memory that its profile remembers."""
 
 from dataclasses import dataclass, field
-from math import ceil, inf
+from math import inf
 from typing import Final
 
 from components.signals import thread_estimate as threads
@@ -87,8 +87,7 @@ class ProfiledRun:
         limit of 0.9 CPU that is 1.8 CPU, of which the thread could use only 1.
         """
         span = self.span
-        used_cpus = span.work / span.seconds / MILLICORES_PER_CPU
-        busy_threads: float = max(1, threads.from_peak(span.peak), ceil(used_cpus / (1 + threads.WANTED_ERROR)))
+        busy_threads: float = max(1, threads.from_peak(span.peak), threads.from_mean(span.work / span.seconds))
         if span.throttled and span.limit:  # the limit hides threads from the peak, but not from the throttled time
             counted = threads.from_throttling(span.limit, self._throttled_ms, span.seconds)
             busy_threads = max(busy_threads, counted or inf)

@@ -251,15 +251,16 @@ def test_the_bursts_of_one_thread_need_one_cpu_however_short_its_threshold_is():
     assert told.recommended.cpu_limit == 1000
 
 
-@pytest.mark.parametrize("used", [1130, 2190])
+@pytest.mark.parametrize("used", [1130, 2190, 3100, 7190])
 def test_a_steady_usage_just_above_whole_cpus_is_covered(used):
-    told = Observed().run(60, cpu=used, limits=Limits(cpu_limit=4000))
+    told = Observed().run(60, cpu=used, limits=Limits(cpu_limit=9000))
     assert told.recommended.cpu_limit > used
 
 
-def test_one_thread_that_is_measured_too_high_still_needs_one_cpu():
-    told = Observed().run(60, cpu=1020, cpu_peak=1150, limits=Limits(cpu_limit=4000))
-    assert told.recommended.cpu_limit == 1000
+@pytest.mark.parametrize("whole", [1000, 3000])
+def test_threads_that_are_measured_too_high_still_need_one_cpu_each(whole):
+    told = Observed().run(60, cpu=whole + 20, cpu_peak=whole + 150, limits=Limits(cpu_limit=4000))
+    assert told.recommended.cpu_limit == whole
 
 
 @pytest.mark.parametrize(
