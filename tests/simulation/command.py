@@ -3,7 +3,7 @@
 import argparse
 import gc
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import replace
 from typing import Final
@@ -34,18 +34,27 @@ def _tell(result: Result, lines: int) -> None:
     print(f"replay: .venv/bin/python -m tests.simulation --seed {result.seed} -v")
 
 
-def run(seeds: Iterable[int]) -> Iterator[Result]:
+def run(seeds: Iterable[int], play: Callable[[int], Result] = simulate) -> Iterator[Result]:
     """Simulate seeds one after the other."""
     gc.collect()
     gc.freeze()  # what is there by now will stay
     gc.disable()  # and a simulation is garbage as a whole, when it is over
     for seed in seeds:
-        yield simulate(seed)
+        yield play(seed)
         gc.collect()
 
 
 def _chunk(seeds: range) -> list[Result]:
-    return [one if one.violation is not None else replace(one, history=()) for one in run(seeds)]
+    results = run(seeds, _simulate_or_blame)
+    return [one if one.violation is not None else replace(one, history=()) for one in results]
+
+
+def _simulate_or_blame(seed: int) -> Result:
+    """An exception fails its own seed, so that it is named and the others still run. A replay raises it."""
+    try:
+        return simulate(seed)
+    except Exception as error:  # noqa: BLE001 - it is reported
+        return Result(seed, f"by an exception: {error!r}", (), 0, 0)
 
 
 def many(options: argparse.Namespace) -> int:
@@ -69,4 +78,5 @@ def many(options: argparse.Namespace) -> int:
     print(f"\n{done} seeds, {steps} steps in {time.monotonic() - began:.0f} s")
     if failed:
         _tell(min(failed, key=lambda result: result.seed), options.lines)
+        print("violated:", *sorted(result.seed for result in failed))
     return 1 if failed else 0

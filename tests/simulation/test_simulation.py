@@ -5,16 +5,22 @@ Each run is a process of its own, as people start it, so that a seed means the s
 
 import subprocess
 import sys
+from argparse import Namespace
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+
+from tests.simulation import command
+from tests.simulation.simulation import Result
 
 ROOT = Path(__file__).parents[2]
 
 
 def simulation(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "tests.simulation", *arguments]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    words = [sys.executable, "-m", "tests.simulation", *arguments]
+    return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
 
 
 def test_five_histories_keep_every_invariant() -> None:
@@ -23,6 +29,23 @@ def test_five_histories_keep_every_invariant() -> None:
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert "5 of 5 seeds" in done.stdout
+
+
+def test_a_sweep_goes_on_after_a_violation_and_an_exception_and_names_both(monkeypatch, capsys) -> None:
+    def simulate(seed):
+        if seed == 14:
+            raise KeyError("lost")
+        return Result(seed, "invariant 2" if seed == 3 else None, (), 1, 0)
+
+    monkeypatch.setattr(command, "simulate", simulate)
+    monkeypatch.setattr(command, "gc", Mock())
+    monkeypatch.setattr(command, "ProcessPoolExecutor", ThreadPoolExecutor)
+
+    assert command.many(Namespace(first=1, seeds=25, jobs=1, keep_going=True, lines=0)) == 1
+    said = capsys.readouterr().out
+    assert "25 of 25 seeds" in said
+    assert "KeyError('lost')" in said
+    assert said.endswith("violated: 3 14\n")
 
 
 @pytest.mark.thorough
