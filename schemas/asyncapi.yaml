@@ -5117,6 +5117,11 @@ components:
           exclusiveMinimum: 0
           maximum: 1099511627776
           type: integer
+        standing:
+          description: 'what its own metric shows: IN_TIME gives to an equal that is LATE, and IN_DOUBT to anybody; absent:
+            it has no such metric'
+          allOf:
+          - $ref: '#/components/schemas/Standing'
       type: object
     CpuPlace:
       description: 'Where a container competes for CPU: among the children of one cgroup, and on some of the processors.'
@@ -5446,7 +5451,7 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: 'a special case of the bottleneck: starved_job, borrowing_stopped, despite_weight, borrowing_job,
-            lowest_weight, in_headroom, peaks_do_not_fit, shared_cpus, io_limit, unit, pod_or_slice'
+            lowest_weight, in_headroom, peaks_do_not_fit, may_hang, shared_cpus, io_limit, unit, pod_or_slice'
         overcommit:
           exclusiveMinimum: 0
           type: number
@@ -9159,6 +9164,13 @@ components:
       - since
       - until
       type: object
+    Standing:
+      description: What a service's own metric shows. This decides who gives it CPU that is in use, and to whom it gives.
+      enum:
+      - IN_TIME
+      - LATE
+      - IN_DOUBT
+      type: string
     StartTerms:
       description: The terms on which the agent stores memory bounds, and applies them to runs that no permit names yet.
       properties:

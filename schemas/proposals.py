@@ -22,6 +22,17 @@ class NeedKind(StrEnum):
     """Its application has announced a peak. Nothing has been measured yet."""
 
 
+class Standing(StrEnum):
+    """What a service's own metric shows. This decides who gives it CPU that is in use, and to whom it gives."""
+
+    IN_TIME = "IN_TIME"
+    """It meets its thresholds."""
+    LATE = "LATE"
+    """It misses one of them."""
+    IN_DOUBT = "IN_DOUBT"
+    """It is late, and no better for its CPU raise. That raise may be needless, so it is the first to go."""
+
+
 class Purpose(StrEnum):
     """Why the agent proposes to change a limit."""
 

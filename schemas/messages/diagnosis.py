@@ -58,6 +58,8 @@ class Detail(StrEnum):
     """With NODE_FULL: it could run in the headroom of services, as a background job."""
     PEAKS_DO_NOT_FIT = "peaks_do_not_fit"
     """With NODE_FULL, and only in a stored history: the peak needs of the services did not fit together."""
+    MAY_HANG = "may_hang"
+    """With CPU_LIMIT: it is no better for its raise, and there is no room for more. It is overloaded, or hung."""
     SHARED_CPUS = "shared_cpus"
     """With HARDWARE: the named workloads are pinned to the same CPUs."""
     IO_LIMIT = "io_limit"

@@ -13,7 +13,7 @@ from schemas.limit_status import Condition, Rule
 from schemas.limits import Amount, Limits, MiB, Millicores
 from schemas.message import Count, Frozen, LongMessage, Message, Name, Text
 from schemas.messages.resources import HOLDS_MAX, SETS_MAX, ProcessorSet
-from schemas.proposals import NeedKind, Purpose
+from schemas.proposals import NeedKind, Purpose, Standing
 
 PERMITTED_MAX: Final = 500
 """The maximum number of workloads in one permit, so that it fits into a message."""
@@ -73,6 +73,11 @@ class CpuBounds(Range):
     )
     most_borrowed: Millicores | None = Field(
         None, description="set for a job that borrows idle CPU, which it gets up to this limit"
+    )
+    standing: Standing | None = Field(
+        None,
+        description="what its own metric shows: IN_TIME gives to an equal that is LATE, and IN_DOUBT to anybody; "
+        "absent: it has no such metric",
     )
 
 

@@ -139,6 +139,7 @@ def _with_bounds(member: ContainerPermit, bounds: InstantBounds, written: Abstra
         factor=bounds.factor,
         is_observed=bool(bounds.observed),
         cpu_role=role,
+        standing=bounds.cpu.standing if bounds.cpu else None,
         max_borrowed=max_borrowed,
         rank=Rank.of(priority, role, borrows=max_borrowed is not None),
     )

@@ -52,6 +52,7 @@ def stored_member(member: ContainerPermit) -> Member:
         protected=member.gets_relief,
         observed=member.is_observed,
         cpu_role=member.cpu_role,
+        standing=member.standing,
         most_borrowed=member.max_borrowed,
         start_limit=member.start_limit,
         later_limit=member.later_limit,

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from components.node_agent.scheduler.plan import CPU, MEMORY, CpuRole, Member, Place, Plan, range_of
+from schemas.proposals import Standing
 
 WORTHWHILE_SHARE: Final = 0.1
 """A CPU limit is not changed by less than this share of itself."""
@@ -106,6 +107,8 @@ class ContainerPermit(NamedTuple):
     """The same for a run that sizes its heap by its limit, or 0. It has done so when it uses half of its limit."""
     ran_out: bool
     """Whether an earlier run was killed at its own memory limit, or has failed for lack of memory."""
+    standing: Standing | None = None
+    """What its own metric shows, if it has one. Only the rules for CPU read this."""
 
     def range(self, name: str) -> LimitRange:
         """Return the range of the limit `CPU` or `MEMORY`."""
@@ -214,6 +217,7 @@ def container_permit(member: Member) -> ContainerPermit:
         factor=member["factor"],
         is_observed=member.get("observed", False),
         cpu_role=member.get("cpu_role"),
+        standing=Standing(member["standing"]) if "standing" in member else None,
         gets_relief=member.get("protected", False),
         max_borrowed=member.get("most_borrowed"),
         rank=Rank.of(member["priority"], member.get("cpu_role"), borrows="most_borrowed" in member),

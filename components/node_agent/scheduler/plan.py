@@ -76,6 +76,7 @@ class Member(TypedDict):
     later_limit: NotRequired[int]
     ran_out: NotRequired[bool]
     cpu_role: NotRequired[CpuRole]
+    standing: NotRequired[str]
     most_borrowed: NotRequired[int]
     protected: NotRequired[bool]
     restore_after_s: float | None

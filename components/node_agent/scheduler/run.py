@@ -8,6 +8,7 @@ from components.node_agent.scheduler.meters.memory_meter import LONGEST_PERIOD_S
 from components.node_agent.scheduler.permit import ContainerPermit
 from components.node_agent.scheduler.plan import MEMORY
 from components.node_agent.scheduler.rules.brake import Brake
+from components.node_agent.scheduler.rules.equals import GivenToEquals
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.rules.targets import EarlyReturn, SlowReturn
 
@@ -31,6 +32,7 @@ class Run:
         self.follows_cpu = False
         self.cpu_due_at = 0.0
         self.slow_return = SlowReturn()
+        self.given_to_equals = GivenToEquals()
 
         self.memory = MemoryMeter(member.started_at)
         self.memory_due_at = 0.0

@@ -11,6 +11,7 @@ from components.policy_manager.inputs.workload import CachedBounds, Workload
 from components.policy_manager.rules import permit
 from components.policy_manager.rules.permit import comes_second, next_memory_raise
 from components.policy_manager.rules.plan import WorkloadPlan
+from components.policy_manager.rules.standing import standing_of
 from components.policy_manager.state import PolicyState, Work
 from schemas.enums import CauseType
 from schemas.limits import ROOMS, Amount, Limits
@@ -215,6 +216,7 @@ def _bounds(
         node.policy_at_risk,
         state.pauses,
         comes_second(workload),
+        standing_of(workload),
         may_write,
         workload.awaits_room,
         asks,

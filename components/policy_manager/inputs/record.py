@@ -117,7 +117,7 @@ class ScalingEpisode:
     It is judged like a raise, because the service may hang.
     """
     judged: Result | None = None
-    """The raises after which the metric was better, but still bad. Each later event judges them again."""
+    """The raises that stay although the metric is still bad. Each later event judges them again."""
     given_up: frozenset[str] = frozenset()
     """The names of the limits that are no longer raised, because raising them did not help."""
     gave_up: GaveUp = GaveUp()

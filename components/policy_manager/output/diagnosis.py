@@ -10,6 +10,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
+from components.policy_manager.rules.doubted_raise import is_doubted
 from components.policy_manager.rules.permit import comes_second
 from components.policy_manager.rules.plan import WorkloadPlan
 from components.policy_manager.rules.ranges import Ceiling, ceiling
@@ -72,6 +73,8 @@ def diagnose(survey: Survey, plan: WorkloadPlan) -> tuple[Diagnosis, ...] | None
     if (episode := plan.facts.record.episode) is None:
         return None
     short = episode.diagnoses
+    if is_doubted(episode):
+        short = tuple(map(_with_doubt, short))
     was_raised_since_event = plan.facts.record.searched_at > episode.last_event_at
     if was_raised_since_event and CPU_LIMIT in plan.facts.limits and CPU_LIMIT not in episode.short:
         short += (new_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.mark(CPU_LIMIT).why, CPU_LIMIT),)
@@ -88,6 +91,17 @@ def diagnose(survey: Survey, plan: WorkloadPlan) -> tuple[Diagnosis, ...] | None
     ranked = (_with_headroom(survey, plan, diagnosis) for diagnosis in _ranked(plan, short, shared))
     diagnoses = (*ranked, *_dependencies(survey, plan), *_starved_jobs(survey, plan))
     return diagnoses[:DIAGNOSES_MAX] or (_nothing_short(survey, plan),)
+
+
+def _with_doubt(diagnosis: Diagnosis) -> Diagnosis:
+    """Add to a shortage of CPU that the workload may hang as well."""
+    if diagnosis.bottleneck is not Bottleneck.CPU_LIMIT:
+        return diagnosis
+    evidence = (
+        f"{diagnosis.evidence}. Its metric is no better for its raise, so it may be overloaded or hung. "
+        "The raise stays until a neighbour needs it"
+    )
+    return diagnosis.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX], "detail": Detail.MAY_HANG})
 
 
 def _ranked(plan: WorkloadPlan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) -> tuple[Diagnosis, ...]:

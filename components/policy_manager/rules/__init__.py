@@ -7,6 +7,8 @@
 - `announcements` says whether a peak that an application has announced counts.
 - `moves` turns all this into a `plan` of the limits that change now. It is the only source of actions.
 - `verdict` judges whether the raises have helped, and `giving_up` takes back those that have not.
+  `doubted_raise` keeps those that a full node has cut short.
+- `standing` tells the node whether a service is late or in time by its own metric.
 - `weights` sets the CPU weights. `background` and `starvation` say whether a background job may borrow CPU.
 - `leak` only reports, and changes no limit.
 

@@ -17,6 +17,7 @@ from components.policy_manager.rules.ranges import (
     preallocation_target,
     why_not_preallocated,
 )
+from components.policy_manager.rules.standing import standing_of
 from schemas.limits import KINDS, Limits
 from schemas.messages.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.proposals import FLOOR_RANK, NeedKind
@@ -71,7 +72,7 @@ def bounds(
     cpu = cpu_floor = memory = None
     if CPU_LIMIT in ranges:
         cpu_floor = ranges[CPU_LIMIT].pop("floor")
-        cpu = _cpu_bounds(facts, ranges[CPU_LIMIT], is_second=comes_second(workload))
+        cpu = _cpu_bounds(workload, facts, ranges[CPU_LIMIT])
     if MEMORY_LIMIT in ranges:
         memory = _memory_bounds(facts, ranges[MEMORY_LIMIT], watcher_writes=MEMORY_LIMIT in maxima and may_write)
     return InstantBounds(
@@ -166,11 +167,12 @@ def _range(workload: Workload, facts: Facts, name: str, ask: RoomRequest | None)
     return fields
 
 
-def _cpu_bounds(facts: Facts, fields: dict[str, Any], *, is_second: bool) -> CpuBounds:
+def _cpu_bounds(workload: Workload, facts: Facts, fields: dict[str, Any]) -> CpuBounds:
     if facts.has_loan and not facts.policy.observe:
         return CpuBounds(job=True, most_borrowed=ceiling(facts, CPU_LIMIT).limit)
     return CpuBounds(
-        job=is_second or not facts.service,
+        job=comes_second(workload) or not facts.service,
+        standing=standing_of(workload),
         peak=max(facts.peak_need, announced_limit(facts, CPU_LIMIT)) or None,
         restore_after_s=returns_after_s(facts, CPU_LIMIT),
         **fields,

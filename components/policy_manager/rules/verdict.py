@@ -2,7 +2,8 @@
 
 While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
 raises of an episode get one verdict together. They have helped if they changed the metric's level or its course.
-They are taken back only if they clearly have not. In doubt they stay.
+They are taken back only if they clearly have not. In doubt they stay. That includes a service for which the node
+has no more CPU, and `doubted_raise.py` says what becomes of its raise.
 
 An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
 raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
@@ -39,7 +40,8 @@ from components.policy_manager.inputs.record import (
     ScalingEpisode,
 )
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules import giving_up
+from components.policy_manager.rules import doubted_raise, giving_up
+from components.policy_manager.rules.doubted_raise import OVERLOADED_OR_HUNG, is_doubted
 from components.policy_manager.rules.ranges import ceiling
 from components.signals.periods import CFS_PERIOD_S, PEAK_PERIODS
 from components.signals.threads import all_threads_run
@@ -104,6 +106,7 @@ def while_late(facts: Facts, previous: EffectReading | None) -> PolicyRecord:
     facts = replace(facts, record=_after_relapse(facts))
     facts = replace(facts, record=_with_preallocation_on_trial(facts))
     facts = replace(facts, record=_with_early_raises_on_trial(facts))
+    facts = replace(facts, record=doubted_raise.after_event(facts))
     record = facts.record
     reading = facts.episode.reading
     if reading is None:
@@ -121,6 +124,8 @@ def while_late(facts: Facts, previous: EffectReading | None) -> PolicyRecord:
 
 def _steps_on_trial(episode: ScalingEpisode) -> tuple[Step, ...]:
     """Return the raises that the next verdict is about: new ones, those judged before, or the preallocation."""
+    if episode.judged and is_doubted(episode):
+        return (*episode.judged.steps, *episode.steps)
     if episode.steps:
         return episode.steps
     if episode.judged and episode.judged.steps:
@@ -147,14 +152,23 @@ def _judge(facts: Facts, steps: tuple[Step, ...], before: EffectReading, reading
     better = is_shown or bool(open_doubt)
     if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
         better = before.half_as_good_as(reading)
-    # Without a new raise there is no result to report. Raises that have passed a second trial are not doubted.
-    if not facts.episode.steps and (better or (facts.episode.judged and facts.episode.second_trial)):
+    if not _is_news(facts.episode, better=better, doubt=open_doubt):
         return facts.record
     result = _result(facts, steps, reading, better=better, doubt=open_doubt if better else "")
     record = _with_result(facts, result)
     if better:
         return record.with_episode(judged=result if reading.is_app_metric else None)
     return giving_up.give_up(replace(facts, record=record), result, undo=facts.policy.undo)
+
+
+def _is_news(episode: ScalingEpisode, *, better: bool, doubt: str) -> bool:
+    """Return whether a result must be reported, because it is about a new raise, or changes the earlier result."""
+    if episode.steps:
+        return True
+    if is_doubted(episode):
+        return doubt != OVERLOADED_OR_HUNG
+    has_passed_second_trial = episode.judged is not None and episode.second_trial
+    return not has_passed_second_trial and (not better or doubt == OVERLOADED_OR_HUNG)
 
 
 def _changed_course(steps: Sequence[Step], after: EffectReading) -> bool:
@@ -182,7 +196,9 @@ def _why_it_may_have_helped(facts: Facts, steps: Sequence[Step], after: EffectRe
     is_used = _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, math.inf)
     has_enough = is_used and not giving_up.takes_all(facts, after)
     is_no_worse = after.same(first.before) or after.has_better_course(first.before)
-    return "it has enough CPU now, and its metric may follow later" if has_enough and is_no_worse else ""
+    if has_enough and is_no_worse:
+        return "it has enough CPU now, and its metric may follow later"
+    return OVERLOADED_OR_HUNG if doubted_raise.lacks_room(facts, after) else ""
 
 
 def _peak_cpu(facts: Facts, first: Step, after: EffectReading) -> int:
@@ -389,7 +405,8 @@ def _may_still_help(
     episode = facts.episode
     for name in episode.short - episode.given_up:
         is_denied = name in episode.denied or facts.need(name) or facts.refusal(name)
-        can_have = not is_denied or facts.others_hold_extra(name)
+        # A second trial has taken CPU back from the neighbours, so it must come to a verdict.
+        can_have = not is_denied or (facts.others_hold_extra(name) and not episode.second_trial)
         if can_have and facts.limits[name] < ceiling(facts, name, by_threads=True).limit:
             return True
     only_waits = facts.node_moves_cpu and episode.short == {WEIGHT} and reading.is_app_metric

@@ -3,7 +3,7 @@
 import pytest
 
 from components.node_agent.scheduler.plan import CPU
-from tests.node_agent.scheduler.table import Container, Row
+from tests.node_agent.scheduler.table import LOOK_S, Container, Row
 
 LOW = {"priority": 10}
 JOB = {"cpu_role": "job"}
@@ -140,3 +140,53 @@ def test_a_small_raise_gives_to_a_single_thread_that_never_sleeps_beside_others(
     containers = {"app": waiting(0.51, 480, cpu=520), "low": busy(low_cpu, low_cpu, LOW)}
     row = Row(containers, processors=1, usable_cpu=900, long_waiting_share=0.25)
     assert row.first_decision(within_s=1.5) == expected
+
+
+EVEN = 610
+"""Half of the node is 600m, but the last step to that would be too small."""
+
+
+def standing(name):
+    return {"standing": name} if name else {}
+
+
+@pytest.mark.parametrize(
+    ("taker", "neighbour", "expected"),
+    [
+        ("LATE", {"standing": "IN_TIME"}, 200),
+        ("LATE", {"standing": "IN_TIME", "priority": 51}, 1000),
+        ("LATE", {"standing": "LATE"}, EVEN),
+        ("LATE", {}, EVEN),
+        (None, {"standing": "IN_TIME"}, EVEN),
+        ("IN_TIME", {"standing": "IN_TIME"}, EVEN),
+        ("IN_TIME", {"standing": "LATE"}, 1000),
+        (None, {"standing": "IN_DOUBT", "priority": 100}, 200),
+        ("IN_DOUBT", {"standing": "IN_TIME", "priority": 0}, 1000),
+    ],
+    ids=[
+        "an equal that is in time gives its whole raise to a late one",
+        "a higher priority that is in time gives nothing",
+        "late equals share evenly",
+        "an equal without a metric shares evenly",
+        "a service without a metric gets an even share",
+        "equals that are in time share evenly",
+        "a late equal gives nothing to one that is in time",
+        "a raise in doubt goes to any priority",
+        "a service whose raise is in doubt gets nothing that is in use",
+    ],
+)
+def test_what_a_busy_neighbour_keeps_against_a_lasting_queue(taker, neighbour, expected):
+    other = busy(1000, 1000, neighbour)
+    row = Row({"app": peak(2000, threads=2, terms=standing(taker)), "other": other}, cpu=1200)
+    while row.looks < 8 / LOOK_S:
+        row.look()
+    assert other.cpu == expected
+
+
+@pytest.mark.parametrize(("load", "expected"), [(350, 800), (700, 450)])
+def test_an_equal_that_is_in_time_gives_no_more_than_the_late_one_needs(load, expected):
+    poller = Container(cpu=1000, load=1000, terms={"standing": "IN_TIME"})
+    row = Row({"app": peak(load, terms={"standing": "LATE"}), "poller": poller}, cpu=1200)
+    while row.looks < 8 / LOOK_S:
+        row.look()
+    assert poller.cpu == pytest.approx(expected, abs=50)

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from components.policy_manager.inputs.effect import Result
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT
+from components.policy_manager.rules.doubted_raise import OVERLOADED_OR_HUNG
 from components.policy_manager.rules.ranges import cap
 from components.policy_manager.rules.verdict import at_recovery, conclude, while_late
 from schemas.enums import CauseType
@@ -147,6 +148,9 @@ def test_the_verdict_at_a_recovery(given, expected):
 WAITS, TAKEN_BACK = (None, 400), (DID_NOT_HELP, 200)
 HUNG = latency(450, cpu=400)
 GROWS = latency(450, ago=30, slope=100)
+STILL_HUNG = {"reading": HUNG, "short": CPU}
+NO_ROOM = {"cpu": cpu_at(400, need=800), "policy": {}}
+DOUBTED = replace(result(step(BEFORE)), after=HUNG, doubt=OVERLOADED_OR_HUNG)
 
 
 @table(
@@ -227,7 +231,33 @@ GROWS = latency(450, ago=30, slope=100)
         episode=after(BY_KERNEL, reading=replace(BY_KERNEL, at=NOW)),
     ),
     case("a metric that stays the same does not put the verdict off", TAKEN_BACK, previous=HUNG),
-    case("a need that the node cannot meet does not put it off", TAKEN_BACK, cpu=cpu_at(400, need=800), policy={}),
+    case("a need that the node cannot meet leaves a doubt", (CANNOT_TELL, 400), **NO_ROOM),
+    case(
+        "a full node leaves no doubt about a raise that was never used",
+        TAKEN_BACK,
+        episode=after(BEFORE, reading=latency(450, cpu=100, throttled=False), short=CPU),
+        **NO_ROOM,
+    ),
+    case("that doubt is not reported again", WAITS, episode=episode(judged=DOUBTED, **STILL_HUNG), **NO_ROOM),
+    case("it ends at the maximum", TAKEN_BACK, episode=episode(judged=DOUBTED, second_trial=True, **STILL_HUNG)),
+    case(
+        "all raises go back then",
+        TAKEN_BACK,
+        episode=episode(judged=DOUBTED, steps=(replace(step(BEFORE), came_from={CPU_LIMIT: 300}),), **STILL_HUNG),
+    ),
+    case(
+        "it ends with a better metric",
+        (HELPED, 400),
+        episode=episode(judged=DOUBTED, reading=latency(350, cpu=400), short=CPU),
+        **NO_ROOM,
+    ),
+    case(
+        "a second trial does not wait for the neighbours' raises",
+        (CANNOT_TELL, 400),
+        episode=after(BEFORE, second_trial=True, **STILL_HUNG),
+        others_hold_extra=lambda _name: True,
+        **NO_ROOM,
+    ),
     case(
         "a need that others may still give way to puts it off",
         WAITS,

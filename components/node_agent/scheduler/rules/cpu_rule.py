@@ -16,7 +16,9 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    raise is an action, they give down to their floors. Unless its load has clearly jumped, that queue must first
    last for half a second. A service that has got CPU in this way gives it back only when another tenth is
    unused, or every dip in its usage would move both limits.
-4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
+4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time. If it
+   is late by its own metric, those that are in time by theirs go on giving, down to their floors. One that is in
+   time takes nothing in this way from a late equal, nor from any equal after it has given. `equals.py` says more.
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. For a single thread they do so only while it has a backlog. If it runs several threads, or
    has not got to sleep for half a second, they also give for its raise, since they have borrowed the CPU that
@@ -27,7 +29,8 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
-The lowest priority gives first, and among equals the one with the most to give.
+The lowest priority gives first, and among equals the one with the most to give. A service whose raise is in doubt
+counts as having a priority below all others.
 """
 
 import math
@@ -42,7 +45,7 @@ from components.node_agent.scheduler.permit import WORTHWHILE_SHARE, ContainerPe
 from components.node_agent.scheduler.plan import CPU, CpuRole
 from components.node_agent.scheduler.rules.budget import STEP, is_worth, rounded_down, rounded_up
 from components.node_agent.scheduler.writes import Shortage
-from schemas.proposals import NeedKind
+from schemas.proposals import NeedKind, Standing
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
@@ -62,6 +65,8 @@ RETURN_PER_S: Final = 0.01
 """With each second in which no higher rank has waited, the lower ranks may fill this much more of the node."""
 QUICK_RETURN_PER_S: Final = 0.05
 """The same for background jobs that gave for a single thread, which needed their CPU only for its backlog."""
+BELOW_ALL_PRIORITIES: Final = -1
+"""Only the background jobs rank below a service that has this priority."""
 
 
 class Party(NamedTuple):
@@ -83,6 +88,9 @@ class Party(NamedTuple):
     """What its peaks need, if it is a service."""
     lowest: int | None = None
     """If it lends to the container that asks, it does so down to this limit."""
+    standing: Standing | None = None
+    has_given: bool = False
+    """Whether it has given CPU that it used to a late equal, and has stayed in time."""
 
     @classmethod
     def of(cls, member: ContainerPermit, limit: int = 0, floor: int = 0) -> Party:
@@ -90,7 +98,8 @@ class Party(NamedTuple):
         role = member.cpu_role
         if role is None and member.gets_relief:
             role = "service"
-        return cls(limit, floor, member.priority, role, borrows=member.borrows)
+        priority = BELOW_ALL_PRIORITIES if member.standing is Standing.IN_DOUBT else member.priority
+        return cls(limit, floor, priority, role, borrows=member.borrows, standing=member.standing)
 
     @property
     def rank(self) -> Rank:
@@ -101,6 +110,14 @@ class Party(NamedTuple):
         """Return whether it gives CPU that it uses to this container."""
         return taker.role is not None and self.role is not None and self.rank < taker.rank
 
+    def is_equal_of(self, taker: Party) -> bool:
+        """Return whether it shares CPU that is in use with this container."""
+        return self.role is not None and self.rank == taker.rank
+
+    def yields_to(self, taker: Party) -> bool:
+        """Return whether it is in time, and this container is a late equal."""
+        return self.standing is Standing.IN_TIME and taker.standing is Standing.LATE and self.is_equal_of(taker)
+
 
 class Transfer(NamedTuple):
     """The CPU limit that a container should get, and the new limits of the neighbours that give to it."""
@@ -109,6 +126,8 @@ class Transfer(NamedTuple):
     smallest: int
     """The lowest new limit that is worth a change."""
     lowered: dict[str, int]
+    in_time: frozenset[str] = frozenset()
+    """The equals that give CPU which they use to a late taker, while they are in time themselves."""
 
 
 type Attainable = Callable[[Mapping[str, int]], int]
@@ -191,6 +210,9 @@ def transfer(
         stages.append(_Stage(keeping.as_lower_rank, enough=tenth_more, up_to=tenth_more))
     if has_lasted:
         stages.append(_Stage(keeping.as_equal, enough=tenth_more, up_to=usable if taker.by_action else tenth_more))
+    if has_lasted and taker.standing is Standing.LATE:
+        up_to = for_queue if taker.by_action else tenth_more
+        stages.append(_Stage(keeping.as_equal_in_time, enough=tenth_more, up_to=up_to))
 
     sources: list[_Source] = [keeping.without_unused]
     limit = _highest_limit(smallest, offered, sources, neighbours, attainable)
@@ -199,7 +221,13 @@ def transfer(
             sources.append(stage.source)
             limit = _highest_limit(smallest, min(stage.up_to, usable), sources, neighbours, attainable)
     lowered = _lowered_for(limit, sources, neighbours, attainable) if limit else {}
-    return Transfer(offered, smallest, lowered)
+    in_time = frozenset(
+        container_id
+        for container_id, kept in lowered.items()
+        if neighbours[container_id].yields_to(taker)
+        and kept < _kept(neighbours[container_id], limit, [keeping.without_unused])
+    )
+    return Transfer(offered, smallest, lowered, in_time)
 
 
 class _Stage(NamedTuple):
@@ -267,8 +295,15 @@ class _Keeping:
 
     def as_equal(self, neighbour: Party, target: int) -> int:
         """Rule 4: equals share evenly."""
-        is_equal = neighbour.role is not None and neighbour.rank == self._taker.rank
-        return self._even_share(neighbour, target) if is_equal else neighbour.limit
+        taker = self._taker
+        stands_back = neighbour.standing is Standing.LATE or taker.has_given
+        if not neighbour.is_equal_of(taker) or (taker.standing is Standing.IN_TIME and stands_back):
+            return neighbour.limit
+        return self._even_share(neighbour, target)
+
+    def as_equal_in_time(self, neighbour: Party, _target: int) -> int:
+        """Rule 4: an equal that is in time gives its whole raise to a late one."""
+        return neighbour.floor if neighbour.yields_to(self._taker) else neighbour.limit
 
     def _even_share(self, neighbour: Party, target: int) -> int:
         """Return the neighbour's limit at which both have the same amount above their floors."""
@@ -381,7 +416,7 @@ def possible_gain(threads: int, limit: float, usage: float) -> float:
 
 def above_background(service: Party) -> Party:
     """Return the service with a rank at which only the background jobs give to it."""
-    return service._replace(priority=-1)
+    return service._replace(priority=BELOW_ALL_PRIORITIES)
 
 
 def returned_share(calm_s: float, waiting_threads: int, *, is_background: bool) -> float:

@@ -52,6 +52,8 @@ def raise_cpu(look: Look, run: Run, shortage: Shortage, wanted: int, rule: Rule)
     # Without `by_action`, the watcher writes this raise itself, which makes it an instant raise.
     taker = taker._replace(by_action=rule is Rule.NEED or member.raises_cpu_by_action)
     taker = taker._replace(has_usual_burst=run.cpu.has_usual_burst(look.now))
+    run.given_to_equals.is_short(member.standing, look.now)
+    taker = _among_equals(look, run.id, taker)
     request = _Request(run, taker, shortage, wanted, rule)
     if request.is_of_service:
         cpu.short_at[taker.rank] = look.now
@@ -65,6 +67,15 @@ def raise_cpu(look: Look, run: Run, shortage: Shortage, wanted: int, rule: Rule)
         look.then(_raise, request._replace(wanted=wanted))
     elif request.is_need:
         look.propose(Change(run.id, CPU, shortage.limit, shortage.limit), Purpose.NEED, rule)
+
+
+def _among_equals(look: Look, container_id: str, party: Party) -> Party:
+    """Return a party with what has come of the CPU that it gave to late equals."""
+    run = look.state.runs.get(container_id)
+    if run is None:
+        return party
+    given = run.given_to_equals
+    return party._replace(standing=given.standing(party.standing, look.now), has_given=given.has_given)
 
 
 def _was_recent(times: Mapping[Rank, float], own_rank: Rank, now: float) -> bool:
@@ -127,6 +138,8 @@ def _plan_moves(ledger: Ledger, request: _Request) -> None:
     transfer = _transfer(neighbours, request)
     for container_id, limit in transfer.lowered.items():
         neighbours.lower(container_id, limit, taker_id)
+    if not member.is_observed:
+        _note_given(look, transfer.in_time)
 
     smallest = max(transfer.smallest, before + 1)
     after = min(transfer.wanted, neighbours.budget.attainable(taker_id))
@@ -146,6 +159,12 @@ def _plan_moves(ledger: Ledger, request: _Request) -> None:
         after = min(after, ledger.in_force(neighbours.budget).attainable(taker_id))
         if after >= smallest:
             ledger.move(Change(taker_id, CPU, before, after), Purpose.SHORTAGE)
+
+
+def _note_given(look: Look, equals: frozenset[str]) -> None:
+    """Remember the equals that have given while they were in time."""
+    for container_id in equals & look.state.runs.keys():
+        look.state.runs[container_id].given_to_equals.gave(look.now)
 
 
 def _budget_for(ledger: Ledger, request: _Request, limit: int) -> Budget:
@@ -182,7 +201,7 @@ def _transfer(neighbours: Reallocation, request: _Request) -> Transfer:
             lowest=holder.lowest if holder.lowest < holder.floor else None,
         )
         if not spares_services or party.role == "job" or party.rank < request.taker.rank:
-            parties[container_id] = party
+            parties[container_id] = _among_equals(look, container_id, party)
 
     offered = request.wanted if request.is_need else budget.permitted(taker_id, request.wanted)
     if offered <= request.shortage.limit:
