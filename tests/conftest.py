@@ -9,7 +9,7 @@ from collections import Counter
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.hangs", "tests.selection"]
+pytest_plugins = ["tests.built_commands", "tests.hangs", "tests.selection"]
 
 # Many CI images set this. Each of the hundreds of processes that tests start would compile piriscale anew.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

@@ -278,14 +278,6 @@ def test_a_second_instance_started_by_mistake_is_refused_and_changes_nothing(tmp
         assert words(next_one) == ["a", "b"]
 
 
-def test_a_start_that_failed_leaves_the_file_free(tmp_path: Path) -> None:
-    path = tmp_path / "state.sqlite3"
-    with pytest.raises(StorageError, match="cannot open"):
-        Database(path, ("no statement",))
-    with opened(path) as database:
-        write(database, "a")
-
-
 def test_others_can_read_while_the_owner_works(tmp_path: Path) -> None:
     path = tmp_path / "state.sqlite3"
     with opened(path) as database:

@@ -20,8 +20,6 @@ from schemas.messages.scaling import ScalingAction, ScalingStatus
 from schemas.topics import TOPICS, Role
 from tests.action_controller.bench import NODE, ActionControllerDriver
 
-OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
-
 
 @pytest.fixture
 def bench(kept: ActionControllerDriver) -> ActionControllerDriver:

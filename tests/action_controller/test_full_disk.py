@@ -15,8 +15,6 @@ from schemas.messages.scaling import ScalingAction, ScalingStatus
 from tests.action_controller.bench import NODE, ActionControllerDriver
 from tests.fixtures.disk import full_disk
 
-OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
-
 
 @pytest.fixture
 def bench(kept: ActionControllerDriver) -> ActionControllerDriver:

@@ -49,11 +49,6 @@ class Pane:
         return "\n".join(self.lines)
 
     @property
-    def coloured(self) -> str:
-        """Likewise, with its colours as escape sequences."""
-        return self._tmux("capture-pane", "-p", "-e")
-
-    @property
     def given_back(self) -> bool:
         """Whether the terminal is as a shell expects it: its own screen, a cursor, lines that wrap."""
         flags = "#{alternate_on} #{cursor_flag} #{wrap_flag}"

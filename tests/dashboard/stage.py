@@ -2,7 +2,6 @@
 
 import contextlib
 import threading
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Self
@@ -85,14 +84,3 @@ class Application:
         states = self._stage.client.heard(f"resources/state/{NODE}/{self._workload}")
         actual = states[-1].get("actual", {}) if states else {}
         return bool(actual.get("cpu_limit", 0) >= ENOUGH_CPU)
-
-
-def names_of(stage: Stage) -> list[str]:
-    """Workloads of the node."""
-    end = time.monotonic() + 20
-    while time.monotonic() < end:
-        snapshot = stage.client.heard(f"node/{NODE}/actual")
-        if snapshot and snapshot[-1]["containers"]:
-            return sorted(one["workload_id"] for one in snapshot[-1]["containers"])
-        time.sleep(0.05)
-    raise AssertionError("no containers")

@@ -21,7 +21,6 @@ from tests.fixtures.driver import Driver
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
-THRESHOLD_MS = 150
 SOME_HELP, TRUE_HELP = 0.9, 0.5
 """Shares of the mean latency without raises. Above the first, "helped" is wrong. Below the second, it is due.
 

@@ -6,6 +6,7 @@ For what only shows when all of them act, and takes minutes. Whatever gets lost 
 import itertools
 from collections import deque
 from collections.abc import Iterable, Iterator
+from functools import cache
 from typing import Any
 
 from broker.frames import matches
@@ -43,6 +44,12 @@ BOOT = 7
 TICK_S = 0.05
 SAMPLE_S = 0.25
 SLOW_MS, GOOD_MS = 450.0, 50.0
+
+
+@cache
+def _any_matches(filters, topic):
+    """All vehicles ask about the same few topics, and paho builds a tree for each question."""
+    return any(matches(one, topic) for one in filters)
 
 
 class Vehicle:
@@ -270,6 +277,6 @@ class Vehicle:
     def _subscribes(self, component, topic):
         if (key := (component.role, topic)) not in self._subscribed:
             if component.role not in self._filters:
-                self._filters[component.role] = [one.filter for one in component.subscriptions()]
-            self._subscribed[key] = any(matches(one, topic) for one in self._filters[component.role])
+                self._filters[component.role] = tuple(one.filter for one in component.subscriptions())
+            self._subscribed[key] = _any_matches(self._filters[component.role], topic)
         return self._subscribed[key]

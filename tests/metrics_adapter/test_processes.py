@@ -160,7 +160,7 @@ def test_clips_may_begin_at_another_rate_than_they_go_on(first_fps, first_s, the
 @pytest.mark.parametrize("fast_s", [10, 60])
 def test_a_camera_with_clips_keeps_its_rate_when_it_becomes_much_faster(clip_s, fast_s):
     """A raise that helps can cause such a jump. At worst, it coincides with a reset and costs that clip."""
-    for faster_at in range(30, 45):
+    for faster_at in range(30, 30 + clip_s):  # each second of a clip
         adapter, count, gap = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps"), 0, 0
         for at in range(faster_at + 60):
             fps = 30 if faster_at <= at < faster_at + fast_s else 5

@@ -10,6 +10,8 @@ from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 AS_DESIRED = Limits(cpu_limit=2500, memory_limit=1024)
+COARSE_TICK_S = 5
+"""For the tests that wait for hours."""
 
 
 def seen(bench: ResourceManagerDriver, cpu: int, *, started_at: int = 1) -> list[Reconcile]:
@@ -63,6 +65,7 @@ def test_a_limit_changed_again_later_is_corrected_again(bench: ResourceManagerDr
 @pytest.mark.parametrize("apart_s", [61, 1200])
 def test_a_third_change_within_an_hour_is_contested(bench: ResourceManagerDriver, apart_s: int) -> None:
     """A job that runs every minute was undone each time, and nobody heard of it."""
+    bench.tick_s = COARSE_TICK_S
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(2):
         corrected(bench)
@@ -72,6 +75,7 @@ def test_a_third_change_within_an_hour_is_contested(bench: ResourceManagerDriver
 
 
 def test_rare_changes_are_corrected_each_time(bench: ResourceManagerDriver) -> None:
+    bench.tick_s = COARSE_TICK_S
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(4):
         corrected(bench)

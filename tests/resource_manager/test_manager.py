@@ -24,7 +24,6 @@ from schemas.topics import TOPICS, Role
 from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
-STATE_OF_CAM = Cleared(ResourceState, {"node": NODE, "workload_id": "cam"})
 INFO = Cleared(NodeInfo, {"node": NODE})
 
 

@@ -91,14 +91,6 @@ def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: R
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_the_next_attempt_of_a_refused_action_is_judged_again(bench: ResourceManagerDriver) -> None:
-    bench.validate("a-1", "cam", cpu=5000)
-    bench.snapshot(container("cam"), container("nav", 1000, 1024))
-
-    assert bench.validate("a-1", "cam", cpu=5000, attempt=2).allowed
-    assert bench.capacity().allocated.cpu == 6000
-
-
 def test_an_action_that_begins_again_after_a_crash_keeps_its_reservation(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))

@@ -1,5 +1,6 @@
 """Arbitrary valid messages of every type, built from the models' own constraints."""
 
+import string
 import types
 from enum import Enum
 from functools import cache
@@ -14,7 +15,7 @@ from schemas.messages.announcements import PeakAnnouncement
 from schemas.topics import TOPICS
 
 MESSAGE_TYPES = [topic.message for topic in TOPICS]
-NAMES = st.from_regex(r"[A-Za-z0-9._-]{1,12}", fullmatch=True)
+NAMES = st.text(string.ascii_letters + string.digits + "._-", min_size=1, max_size=12)
 """Short, so that examples can be read."""
 CPU_LISTS = st.sampled_from(["0", "0-2,4", "1,3,5-7", "8191"])
 _LARGEST = 2**53

@@ -205,14 +205,13 @@ def test_an_unknown_limit_is_refused_by_the_schema_as_by_the_codec() -> None:
 
 
 def test_the_committed_file_is_current() -> None:
-    committed = yaml.safe_load(COMMITTED.read_text(encoding="utf-8"))
+    committed = yaml.load(COMMITTED.read_text(encoding="utf-8"), yaml.CSafeLoader)
     assert committed == DOCUMENT, "run: piriscale schema > schemas/asyncapi.yaml"
 
 
 def test_yaml_and_json_say_the_same() -> None:
-    assert (
-        yaml.safe_load(as_text(DOCUMENT, as_json=False)) == json.loads(as_text(DOCUMENT, as_json=True)) == DOCUMENT
-    )
+    assert yaml.load(as_text(DOCUMENT, as_json=False), yaml.CSafeLoader) == DOCUMENT
+    assert json.loads(as_text(DOCUMENT, as_json=True)) == DOCUMENT
 
 
 def test_what_people_wrote_of_the_contract_is_what_the_code_does() -> None:

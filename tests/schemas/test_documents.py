@@ -15,15 +15,15 @@ from tests.schemas.page import ELSEWHERE, as_markdown
 HERE = Path(str(schemas.__file__)).parent
 PAGE = Path(__file__).parents[2] / "components" / "docs" / "messages.md"
 SHAPES: dict[str, Any] = document()["components"]["schemas"]
+GENERATED = as_markdown()
 
 
 def test_the_page_of_messages_is_current() -> None:
-    assert PAGE.read_text("utf-8") == as_markdown(), f"run: python -m tests.schemas.page > {PAGE}"
+    assert PAGE.read_text("utf-8") == GENERATED, f"run: python -m tests.schemas.page > {PAGE}"
 
 
 def test_the_page_of_messages_tells_every_topic() -> None:
-    text = as_markdown()
-    assert [topic.template for topic in TOPICS if f"`{topic.template}` · QoS {topic.qos}" not in text] == []
+    assert [topic.template for topic in TOPICS if f"`{topic.template}` · QoS {topic.qos}" not in GENERATED] == []
 
 
 def test_the_page_of_messages_explains_every_topic_that_a_program_uses():
@@ -35,16 +35,15 @@ def test_the_page_of_messages_explains_every_topic_that_a_program_uses():
 
 
 def explained():
-    return set(re.findall(r"^### (\w+)$", as_markdown(), re.MULTILINE))
+    return set(re.findall(r"^### (\w+)$", GENERATED, re.MULTILINE))
 
 
 def test_the_page_of_messages_has_every_meaning_of_those_and_a_recurring_one_once():
-    text = as_markdown()
     in_topics = {name for topic in TOPICS for name in topic.fields}
     fields = [one for shape in explained() for one in SHAPES[shape]["properties"].items()]
     meanings = [field["description"] for name, field in fields if name not in in_topics]
-    assert {one for one in meanings if one not in text} == set()
-    assert text.count(SHAPES["ScalingStatus"]["properties"]["workload_id"]["description"]) == 1
+    assert {one for one in meanings if one not in GENERATED} == set()
+    assert GENERATED.count(SHAPES["ScalingStatus"]["properties"]["workload_id"]["description"]) == 1
 
 
 def test_the_manual_explains_every_type_that_those_use():

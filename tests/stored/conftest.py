@@ -4,6 +4,7 @@ import json
 import tarfile
 import time
 from contextlib import ExitStack, closing
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from urllib.parse import unquote
@@ -33,16 +34,21 @@ def since(version):
     return pytest.mark.parametrize("stored", wanted, indirect=True)
 
 
+@cache
+def files_in(archive):
+    with tarfile.open(archive) as packed:
+        return {member.name: packed.extractfile(member).read() for member in packed}
+
+
 class Stored:
     """The files of a release in `folder`. `answers` has what that release itself read from them."""
 
     def __init__(self, archive, folder, stack):
         self.folder, self._stack = folder, stack
         self.version = archive.name.removesuffix(".tar.xz")
-        with tarfile.open(archive) as packed:
-            for member in packed:
-                (folder / member.name).parent.mkdir(exist_ok=True)
-                (folder / member.name).write_bytes(packed.extractfile(member).read())
+        for name, content in files_in(archive).items():
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_bytes(content)
         self.answers = json.loads((folder / "answers.json").read_bytes())
         self.retained = {unquote(one.name): one.read_bytes() for one in sorted((folder / "retained").iterdir())}
         self.file = story.write_configuration(folder / "piriscale.toml", story.sections(folder))

@@ -1,7 +1,6 @@
 """piriscale as a user starts it, `piriscale up -c FILE`, on a broker and a Podman of its own."""
 
 import contextlib
-import json
 import tempfile
 import time
 import urllib.request
@@ -158,8 +157,3 @@ def _await_ready(client: ForeignClient, system: RunningSystem) -> None:
 def states_of(client: ForeignClient, workload: str) -> list[str]:
     """The synchronization states a workload went through."""
     return [body["sync_state"] for body in client.heard(f"resources/state/{NODE}/{workload}")]
-
-
-def pretty(body: Any) -> str:
-    """For messages of failing tests."""
-    return json.dumps(body, indent=1, default=str)

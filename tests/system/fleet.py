@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from tests.fixtures.broker import RunningBroker
 from tests.fixtures.up import toml
 from tests.system.foreign import Body, ForeignClient
 
@@ -144,9 +143,3 @@ class Fleet:
                 return states[-1]
             assert time.monotonic() < end, f"no rest: {states[-1:]} {rows} {actions}\n{self.logs()}"
             time.sleep(0.2)
-
-
-def restart_broker(broker: RunningBroker) -> None:
-    """Kill the broker and start it again."""
-    broker.kill()
-    broker.start()

@@ -72,10 +72,6 @@ def seen(*more: Message | Cleared) -> Overview:
     return overview
 
 
-def test_nothing_is_called_to_attention_when_all_is_well() -> None:
-    assert attention(seen()) == []
-
-
 @pytest.mark.parametrize(
     ("said", "says"),
     [

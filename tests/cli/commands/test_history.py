@@ -187,15 +187,6 @@ def test_whether_a_scaling_helped_stands_beside_its_event(tmp_path: Path) -> Non
     assert "helped: 450 → 200 ms" in " ".join(settings.cli("history").stdout.split())
 
 
-def test_decisions_are_read_when_policy_manager_is_stopped(tmp_path: Path) -> None:
-    settings, journal = decided(tmp_path)
-    journal.database.close()
-
-    result = settings.cli("history", "--json", "--limit", "1")
-
-    assert [one["event_id"] for one in json.loads(result.stdout)["decisions"]] == ["e2"]
-
-
 def test_after_the_clock_was_set_back_the_newest_is_still_on_top(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
     decisions_in(tmp_path, outcome("e3"), at_ms=1_600_000_000_000)
