@@ -16,9 +16,14 @@ ALONE = {
 }
 """The files of tests/system in which busy containers must get the CPU that their limits allow."""
 THOROUGH = {
+    ("integration", "test_demand.py"),
+    ("integration", "test_gate.py"),
+    ("integration", "test_headroom.py"),
     ("integration", "test_one_label.py"),
     ("integration", "test_preallocation.py"),
     ("integration", "test_processor_sets.py"),
+    ("integration", "test_ranges.py"),
+    ("integration", "test_second_tries.py"),
     ("simulation", "test_simulation.py"),
 }
 """Files whose simulated scenes together take too long for the everyday run."""

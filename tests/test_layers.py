@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parent.parent
 CODE = sorted(path for folder in ("schemas", "broker", "components") for path in (ROOT / folder).rglob("*.py"))
 
@@ -42,6 +44,7 @@ sys.exit(f"done at import: {DONE}" if DONE else 0)
 """
 
 
+@pytest.mark.thorough
 def test_nothing_happens_at_import() -> None:
     modules = [module_of(path) for path in CODE if path.stem != "__main__"]
     result = subprocess.run(

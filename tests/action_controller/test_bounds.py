@@ -27,6 +27,7 @@ def bench(kept: ActionControllerDriver) -> ActionControllerDriver:
     return kept
 
 
+@pytest.mark.thorough
 def test_ten_thousand_actions_may_be_open_and_the_next_is_refused_for_good() -> None:
     bench = ActionControllerDriver(retries=0)
     for number in range(OPEN_MAX):

@@ -130,6 +130,7 @@ def test_members_of_other_names_are_never_unpacked(file, tmp_path):
     assert sorted(one.name for one in tmp_path.iterdir()) == ["car.zip", "temporary"]
 
 
+@pytest.mark.thorough
 def test_no_changed_byte_ends_in_a_trace(file):
     whole, dice = file.read_bytes(), random.Random(1)
     for _ in range(150):

@@ -178,6 +178,7 @@ def test_restarts_add_no_peak(day):
     assert len(day.peaks) == 1
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("signal", [SIGTERM, SIGKILL], ids=lambda signal: signal.name)
 @pytest.mark.parametrize("component", EVERYTHING)
 def test_the_restart_of_one_component_adds_its_outage_and_hides_nothing(day, component, signal):
@@ -235,6 +236,7 @@ def test_a_monitoring_server_that_finds_an_empty_broker_raises_nothing_for_an_ol
     assert len(json.loads(day.ask("history", "--json", *ALL))["kills"]) == 1
 
 
+@pytest.mark.thorough
 def test_the_history_gets_what_happened_while_the_control_plane_was_away_for_long(day):
     def mishaps(day):
         day.kill_a_worker()

@@ -67,6 +67,7 @@ def test_the_weight_goes_first_and_a_busy_borrower_is_not_degraded(lent):
     assert not lent.all(PerfDegraded) and not any(one.attention for one in lent.all(WorkloadDemand))
 
 
+@pytest.mark.thorough
 def test_the_loan_follows_the_use_of_others_and_keeps_the_reserve_free(lent):
     lent.runtime.services["map"].load = 0.7
     lent.wait(60)

@@ -39,6 +39,7 @@ def starved(queues):
     return car
 
 
+@pytest.mark.thorough
 def test_a_starved_job_gets_its_weight_back_and_keeps_it_until_the_node_has_room(starved):
     starved.wait(100)
     plan = starved.plan("writer")

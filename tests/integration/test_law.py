@@ -116,6 +116,7 @@ def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention
     assert "likely hung" in vehicle.plan("app").attention
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("interval_s", [1, 5, 15])
 @pytest.mark.parametrize("drains", [True, False])
 def test_a_long_queue_keeps_its_raise_if_it_shrinks_however_rarely_it_is_reported(node, drains, interval_s):

@@ -45,6 +45,7 @@ def reader(vehicle, file_mib, *, rereads=True, mib_per_s=1000, limit=64, waits=F
     return vehicle
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("mib_per_s", [1000, 1], ids=["fast", "filling slowly"])
 def test_it_is_raised_until_its_file_fits_and_gives_back_only_the_rest(node, mib_per_s):
     vehicle = reader(node(policy=[{"restore_after_s": 5}]), 150, mib_per_s=mib_per_s)

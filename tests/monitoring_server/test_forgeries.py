@@ -32,6 +32,7 @@ def told(monitor: MonitorDriver, *latencies: float) -> list[tuple[type[PerfEvent
     return [(type(event), event.workload_id) for event in events]
 
 
+@pytest.mark.thorough
 @profile(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(STATES, st.sampled_from([100.0, 450.0])), max_size=10))
 def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(

@@ -69,6 +69,7 @@ def test_a_message_past_a_limit_is_refused_with_its_cause(topic, payload, said):
     assert isinstance(refused, Malformed) and said in refused.text
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("pack", [msgpack.packb, lambda body: json.dumps(body).encode()])
 def test_arrays_are_not_kept_whole_by_the_cache_or_a_viewer(pack):
     measures = Measures()
@@ -86,6 +87,7 @@ def test_long_topics_are_not_remembered():
         assert not any(lookup(f"{SAMPLE}{number}" + "x" * 60_000) for number in range(1000))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "text",
     [('{"' + "k" * 128 + '":') * 11 + json.dumps([0] * 80_000) + "}" * 11, "[" + "{}," * 80_000 + "{}]"],
@@ -96,6 +98,7 @@ def test_a_source_message_that_would_swell_is_refused(text):
         payloads.records_in(text.encode(), "t")
 
 
+@pytest.mark.thorough
 def test_a_full_batch_of_telegraf_is_read():
     fields = {f"usage_field_{number}": 1.5 for number in range(12)}
     batch = [{"name": "cpu", "tags": {"cpu": f"cpu{number}"}, "fields": fields} for number in range(800)]
@@ -187,6 +190,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", REFUSED)
 def test_a_checked_file_past_a_limit_is_refused_with_its_cause(tmp_path, name):
     text, said = REFUSED[name]
@@ -195,6 +199,7 @@ def test_a_checked_file_past_a_limit_is_refused_with_its_cause(tmp_path, name):
     assert said in error
 
 
+@pytest.mark.thorough
 def test_check_refuses_too_many_containers(tmp_path):
     file = written(
         tmp_path / "c.yaml", "services:\n" + repeated("  s§: {image: a}\n", declared.CONTAINERS_MAX + 1)
@@ -204,6 +209,7 @@ def test_check_refuses_too_many_containers(tmp_path):
     assert "more than 5000 containers" in error
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("key", ["labels", "ports"])
 def test_a_value_with_variables_is_filled_in_once_for_all_its_aliases(tmp_path, key):
     """Filling in each would take a minute."""
@@ -244,6 +250,7 @@ def with_messages(folder, count):
     return bundle(folder, {layout.STATE: state.pack_state([state.Heard(1, SAMPLE, b"1", retained=False)]) * count})
 
 
+@pytest.mark.thorough
 def test_a_bundle_with_too_many_messages_is_refused(tmp_path):
     file = with_messages(tmp_path, 5 * state.MESSAGES_MAX)
     with capped(mib=50), pytest.raises(layout.BundleError, match="more than 200000 messages"):

@@ -1,5 +1,6 @@
 """Whatever is forged at random on retained topics: ledger, limits in force and room are as without it."""
 
+import pytest
 from hypothesis import given
 from hypothesis import settings as profile
 from hypothesis import strategies as st
@@ -116,6 +117,7 @@ def agent_speaks(bench: ResourceManagerDriver) -> list[Message | Cleared]:
     return heard
 
 
+@pytest.mark.thorough
 @profile(max_examples=60, deadline=None)
 @given(st.lists(STATES, max_size=8))
 def test_random_forged_states_change_neither_ledger_nor_kernel_nor_capacity(
@@ -140,6 +142,7 @@ def test_random_forged_states_change_neither_ledger_nor_kernel_nor_capacity(
     assert bench.state("nav").desired is None
 
 
+@pytest.mark.thorough
 @profile(max_examples=20, deadline=None)
 @given(st.lists(STATES | AGENT_WORDS, max_size=8))
 def test_forged_reports_have_no_effect_once_the_real_agent_reports(forgeries: list[Message]) -> None:

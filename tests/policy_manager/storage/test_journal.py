@@ -108,6 +108,7 @@ def test_a_full_disk_is_reported_for_as_long_as_it_is_full(driver):
     assert driver.component.problem is None
 
 
+@pytest.mark.thorough
 def test_a_disk_with_room_for_a_probe_but_not_for_what_waits_is_still_reported(driver):
     with full_disk(driver.path):
         for number in range(400):
