@@ -5451,7 +5451,7 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: 'a special case of the bottleneck: starved_job, borrowing_stopped, despite_weight, borrowing_job,
-            lowest_weight, in_headroom, peaks_do_not_fit, may_hang, shared_cpus, io_limit, unit, pod_or_slice'
+            lowest_weight, in_headroom, peaks_do_not_fit, may_hang, may_poll, shared_cpus, io_limit, unit, pod_or_slice'
         overcommit:
           exclusiveMinimum: 0
           type: number

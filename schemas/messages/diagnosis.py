@@ -60,6 +60,8 @@ class Detail(StrEnum):
     """With NODE_FULL, and only in a stored history: the peak needs of the services did not fit together."""
     MAY_HANG = "may_hang"
     """With CPU_LIMIT: it is no better for its raise, and there is no room for more. It is overloaded, or hung."""
+    MAY_POLL = "may_poll"
+    """With CPU_LIMIT: it uses all that it gets, and there is no room for more. But it is in time."""
     SHARED_CPUS = "shared_cpus"
     """With HARDWARE: the named workloads are pinned to the same CPUs."""
     IO_LIMIT = "io_limit"

@@ -139,7 +139,11 @@ def second_remedy(episode: Episode, cause: EpisodeCause) -> Remedy | None:
         return _against_bound(episode, first, doubt=LEVELS_OFF)  # data that is loaded looks like a leak
     if episode.oom_likely:
         return Remedy("if the victim was another program, change nothing; see who it was", _VICTIMS)
-    if any(diagnosis.detail == Detail.MAY_HANG for diagnosis in cause.diagnoses):
+    details = {diagnosis.detail for diagnosis in cause.diagnoses}
+    if Detail.MAY_POLL in details:
+        text = "if it polls, it takes all that it gets, so bound it with piriscale.cpu-max; see what it has"
+        return Remedy(text, f"piriscale status --node {episode.node} --workload {episode.workload_id}")
+    if Detail.MAY_HANG in details:
         text = "if it hangs, restart it, because more CPU does not end that; look into the application"
         return Remedy(text, f"podman logs --tail 50 {episode.workload_id}")
     if cause.kind is CauseKind.BOTTLENECK and first.bottleneck is Bottleneck.OUTSIDE_LOAD and first.workloads:

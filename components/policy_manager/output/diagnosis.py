@@ -10,10 +10,10 @@ from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
-from components.policy_manager.rules.doubted_raise import is_doubted
 from components.policy_manager.rules.permit import comes_second
 from components.policy_manager.rules.plan import WorkloadPlan
 from components.policy_manager.rules.ranges import Ceiling, ceiling
+from components.policy_manager.rules.standing import standing_of
 from components.signals.memory_floor import REPORTED_S
 from components.signals.signs import DEFAULT_SIGNS
 from components.signals.threads import all_threads_run
@@ -23,6 +23,7 @@ from schemas.enums import Reason
 from schemas.limits import CPU, KINDS, MEMORY
 from schemas.messages.diagnosis import DIAGNOSES_MAX, NAMED_MAX, Bottleneck, Detail, Diagnosis
 from schemas.messages.node import Parent
+from schemas.proposals import Standing
 from schemas.units import MILLICORES_PER_CPU
 
 
@@ -72,9 +73,7 @@ def diagnose(survey: Survey, plan: WorkloadPlan) -> tuple[Diagnosis, ...] | None
     """Return the bottlenecks of a workload with the decisive one first, or None if the workload is in time."""
     if (episode := plan.facts.record.episode) is None:
         return None
-    short = episode.diagnoses
-    if is_doubted(episode):
-        short = tuple(map(_with_doubt, short))
+    short = tuple(_with_other_cause(plan, diagnosis) for diagnosis in episode.diagnoses)
     was_raised_since_event = plan.facts.record.searched_at > episode.last_event_at
     if was_raised_since_event and CPU_LIMIT in plan.facts.limits and CPU_LIMIT not in episode.short:
         short += (new_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.mark(CPU_LIMIT).why, CPU_LIMIT),)
@@ -93,15 +92,25 @@ def diagnose(survey: Survey, plan: WorkloadPlan) -> tuple[Diagnosis, ...] | None
     return diagnoses[:DIAGNOSES_MAX] or (_nothing_short(survey, plan),)
 
 
-def _with_doubt(diagnosis: Diagnosis) -> Diagnosis:
-    """Add to a shortage of CPU that the workload may hang as well."""
+def _with_other_cause(plan: WorkloadPlan, diagnosis: Diagnosis) -> Diagnosis:
+    """Add to a shortage of CPU on a full node that the workload may hang or poll, if its metric suggests that."""
     if diagnosis.bottleneck is not Bottleneck.CPU_LIMIT:
         return diagnosis
-    evidence = (
-        f"{diagnosis.evidence}. Its metric is no better for its raise, so it may be overloaded or hung. "
-        "The raise stays until a neighbour needs it"
-    )
-    return diagnosis.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX], "detail": Detail.MAY_HANG})
+    standing = standing_of(plan.workload)
+    takes_all = plan.facts.episode.is_saturated and plan.facts.refusal(CPU_LIMIT) is not None
+    if standing is Standing.IN_DOUBT:
+        detail = Detail.MAY_HANG
+        text = (
+            "Its metric is no better for its raise, so it may be overloaded or hung. "
+            "Any neighbour that needs that CPU gets it"
+        )
+    elif standing is Standing.IN_TIME and takes_all:
+        detail = Detail.MAY_POLL
+        text = "It is in time by its own metric, so it may only poll"
+    else:
+        return diagnosis
+    evidence = f"{diagnosis.evidence}. {text}"
+    return diagnosis.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX], "detail": detail})
 
 
 def _ranked(plan: WorkloadPlan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) -> tuple[Diagnosis, ...]:

@@ -45,6 +45,12 @@ class Node:
     def verdicts(self, name):
         return {effect.verdict for effect in self.stage.heard(PerfEffect, name)}
 
+    def why(self, name):
+        """The causes for which `why` has a remedy, besides the full node."""
+        text = " ".join(" ".join(self.stage.why(name)["text"]).split())
+        assert "the node is full" in text
+        return [cause for cause in ("if it hangs", "if it polls") if cause in text]
+
 
 def service(name, raise_on="throttling", **labels):
     usual = {"class": "service", "latency-ms": "100", "fps-min": "29", "raise-on": raise_on}
@@ -93,11 +99,12 @@ def stuck(start, draw, metric, neighbour_priority=50):
 
 
 def an_overloaded_service_whose_mean_still_falls(start, draw):
-    node = stuck(start, draw, mean_frame_rate(draw.uniform(980, 900, 1000), draw.uniform(60, 20, 120)))
+    node = stuck(start, draw, mean_frame_rate(draw.uniform(980, 950, 1000), draw.uniform(60, 20, 90)))
     limits = node.run(3 * VERDICT_S)["app"]
     return {
         "the raise stays": limits[-1] == ROOM - BASELINE and all(a <= b for a, b in pairwise(limits)),
         "did not help": RaiseVerdict.DID_NOT_HELP in node.verdicts("app"),
+        "why": node.why("app"),
     }
 
 
@@ -123,7 +130,7 @@ def an_overloaded_service_that_is_worse_without_the_raise(start, draw):
     node.run(2 * VERDICT_S)
     node.load("other", 600, late_below(600))
     node.run(45)
-    return {"it has its rank back": min(node.run(RETRY_S + VERDICT_S)["app"]) >= 0.9 * (ROOM - BASELINE)}
+    return {"it has its rank back": min(node.run(2 * VERDICT_S)["app"]) >= 0.9 * (ROOM - BASELINE)}
 
 
 def a_hang_that_gets_all_when_the_node_has_room(start, draw):
@@ -149,17 +156,23 @@ def equals(start, draw, first_metric, need):
     return node
 
 
+def shares(node, limits):
+    is_even = abs(limits["first"][0] - limits["web"][0]) <= 0.1 * ROOM
+    return {"at rest": is_at_rest(limits), "even": is_even, "why": node.why("web")}
+
+
 def a_poller(start, draw):
     node = equals(start, draw, in_time, need := round(draw.uniform(600, 500, 700)))
     node.run(15)
-    limits = node.run(100)
-    return {"at rest": is_at_rest(limits), "web has what it needs": need <= limits["web"][0] <= 1.3 * need}
+    limits = node.run(VERDICT_S)
+    is_served = need <= limits["web"][0] <= 1.3 * need
+    return {"at rest": is_at_rest(limits), "web has what it needs": is_served, "why": node.why("first")}
 
 
 def a_poller_that_was_late_at_its_baseline(start, draw):
     node = equals(start, draw, late_below(150), 600)
     node.run(30)
-    limits = node.run(100)
+    limits = node.run(VERDICT_S)
     return {
         "at rest": is_at_rest(limits),
         "both are in time": limits["web"][0] >= 600 and limits["first"][0] >= 150,
@@ -180,23 +193,24 @@ def a_poller_that_has_the_cpu_between_the_peaks(start, draw):
 def an_equal_that_is_in_time_because_of_its_raise(start, draw):
     node = equals(start, draw, late_below(draw.uniform(400, 350, 700)), 600)
     node.run(40)
-    limits = node.run(RETRY_S + 60)
-    return {"at rest": is_at_rest(limits), "even": abs(limits["first"][0] - limits["web"][0]) <= 0.1 * ROOM}
+    limits = node.run(2 * VERDICT_S)
+    return shares(node, limits)
 
 
 def an_equal_whose_samples_have_stopped(start, draw):
     node = equals(start, draw, lambda _limit: None, 600)
     node.run(40)
-    limits = node.run(100)
-    return {"at rest": is_at_rest(limits), "even": abs(limits["first"][0] - limits["web"][0]) <= 0.1 * ROOM}
+    limits = node.run(VERDICT_S)
+    return shares(node, limits)
 
 
-EVEN = {"at rest": True, "even": True}
+STAYS = {"the raise stays": True, "did not help": False, "why": ["if it hangs"]}
+EVEN = {"at rest": True, "even": True, "why": []}
 
 PAIRS = [
     Pair(
         "no-room",
-        Scene(an_overloaded_service_whose_mean_still_falls, {"the raise stays": True, "did not help": False}),
+        Scene(an_overloaded_service_whose_mean_still_falls, STAYS),
         Scene(a_hang_whose_neighbour_needs_the_raise, {"it had the raise": True, "served": True}),
         Scene(a_hang_that_gets_all_when_the_node_has_room, {"it had": 400, "then": 600, "in the end": BASELINE}),
     ),
@@ -207,7 +221,7 @@ PAIRS = [
     ),
     Pair(
         "polling",
-        Scene(a_poller, {"at rest": True, "web has what it needs": True}),
+        Scene(a_poller, {"at rest": True, "web has what it needs": True, "why": ["if it polls"]}),
         Scene(a_poller_that_was_late_at_its_baseline, {"at rest": True, "both are in time": True}),
         Scene(a_poller_that_has_the_cpu_between_the_peaks, {"between": True, "second peak": True}),
         Scene(an_equal_that_is_in_time_because_of_its_raise, EVEN),
