@@ -7,6 +7,7 @@ from tests.node_agent.scheduler.table import LOOK_S, Container, Row
 
 LOW = {"priority": 10}
 JOB = {"cpu_role": "job"}
+PROTECTED = {"protected": True}
 BACKGROUND = JOB | {"priority": 0, "most": {}, "counts_up_to": {CPU: 200}, "most_borrowed": 1800}
 TWO_PROCESSORS = {"processors": 2, "usable_cpu": 1800, "long_waiting_share": 0.25}
 
@@ -18,7 +19,7 @@ def peak(load=900, **fields):
 
 def waiting(share, load, cpu=1000, threads=1):
     """Its limit is high enough, but it waits for processors."""
-    return Container(cpu=cpu, load=load, threads=threads, then_waiting=share, terms={"protected": True})
+    return Container(cpu=cpu, load=load, threads=threads, then_waiting=share, terms=PROTECTED)
 
 
 def busy(cpu, load, terms):
@@ -85,12 +86,25 @@ TABLE = {
         ["app 200 > 300"],
     ),
     "a background job gives until a fifth of the processors is idle for a service that waits": (
+        {"app": waiting(0.3, 705), "job": busy(1100, 1100, BACKGROUND)},
+        TWO_PROCESSORS,
+        ["job 1100 > 640"],  # Its waiting counts as usage.
+    ),
+    "it keeps its loan beside a single thread that waits, but still gets to sleep": (
         {"app": waiting(0.3, 405), "job": busy(1400, 1400, BACKGROUND)},
         TWO_PROCESSORS,
-        ["job 1400 > 1190"],
+        [],
+    ),
+    "it gives if the limit of such a thread leaves nothing to catch up with": (
+        {
+            "app": Container(cpu=400, load=300, then_load=500, then_waiting=0.2, terms=PROTECTED | {"most": {}}),
+            "job": busy(1450, 1450, BACKGROUND),
+        },
+        TWO_PROCESSORS,
+        ["job 1450 > 1190"],
     ),
     "it keeps its loan while the processors are not full": (
-        {"app": waiting(0.3, 400), "job": busy(1400, 1300, BACKGROUND)},
+        {"app": waiting(0.3, 700), "job": busy(1400, 750, BACKGROUND)},
         TWO_PROCESSORS,
         [],
     ),
