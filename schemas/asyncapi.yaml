@@ -5063,6 +5063,16 @@ components:
           exclusiveMinimum: 0
           type: number
           description: 'an unused raise steps back after this long; absent: never'
+        unused_s:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a new run counts this long towards `restore_after_s`
+        unused_limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the limit to which `unused_s` belongs
         rest:
           maximum: 9007199254740992
           minimum: 0
@@ -5987,6 +5997,11 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
+        unused_s:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'for how long a lower limit has been enough, also in earlier runs; absent: not counted'
       required:
       - workload_id
       - runtime_id
@@ -6069,6 +6084,16 @@ components:
           exclusiveMinimum: 0
           type: number
           description: 'an unused raise steps back after this long; absent: never'
+        unused_s:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a new run counts this long towards `restore_after_s`
+        unused_limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the limit to which `unused_s` belongs
         rest:
           maximum: 9007199254740992
           minimum: 0

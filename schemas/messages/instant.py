@@ -31,6 +31,8 @@ class Range(Frozen):
     restore_after_s: float | None = Field(
         None, gt=0, allow_inf_nan=False, description="an unused raise steps back after this long; absent: never"
     )
+    unused_s: Count | None = Field(None, description="a new run counts this long towards `restore_after_s`")
+    unused_limit: Count | None = Field(None, description="the limit to which `unused_s` belongs")
     rest: Count | None = Field(
         None,
         description="the target to which an undisturbed limit drifts, using only free capacity; absent: its floor",
@@ -290,6 +292,9 @@ class LimitStatus(Frozen):
     in_force: Count = Field(description="the limit to which the two lowest values belong")
     lowest_safe: Count = Field(description="the lowest limit that is safe now; anybody may get what is above it")
     lowest_for_manual: Count = Field(description="the limit that it keeps against a manual action that waits")
+    unused_s: Count | None = Field(
+        None, description="for how long a lower limit has been enough, also in earlier runs; absent: not counted"
+    )
 
 
 class NodeLimits(LongMessage):

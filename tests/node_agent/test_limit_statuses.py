@@ -11,7 +11,8 @@ MEMBERS = {
 
 
 def line(number, slack=(400, 300, 200)):
-    return {"runtime_id": f"id-{number}", "limit": CPU, "condition": "STEADY", "rule": None, "slack": slack}
+    steady = {"condition": "STEADY", "rule": None, "unused_s": None}
+    return {"runtime_id": f"id-{number}", "limit": CPU, "slack": slack, **steady}
 
 
 def listed(messages):

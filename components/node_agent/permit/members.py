@@ -160,6 +160,8 @@ def _with_details(plain: LimitRange, granted: CpuBounds | MemoryBounds, *, propo
         lowest_for=granted.lowest_for or 0,
         proposes=proposes,
         returns_by_action=isinstance(granted, MemoryBounds) and bool(granted.baseline),
+        unused_s=granted.unused_s or 0,
+        unused_limit=granted.unused_limit or 0,
     )
     # A memory raise steps back without the review, so its time alone is no detail.
     has_details = detailed != plain or (is_cpu and granted.restore_after_s is not None)

@@ -72,5 +72,6 @@ def _status_of(line: StatusLine, member: ContainerPermit) -> LimitStatus:
         "in_force": in_force,
         "lowest_safe": lowest_safe,
         "lowest_for_manual": lowest_for_manual,
+        "unused_s": line["unused_s"],
     }
     return LimitStatus.model_validate(fields)

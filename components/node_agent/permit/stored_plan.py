@@ -76,6 +76,8 @@ def _range(member: ContainerPermit, name: str) -> Range:
         lowest_for=bounds.lowest_for,
         proposes=bounds.proposes,
         returns_by_action=bounds.returns_by_action,
+        unused_s=bounds.unused_s,
+        unused_limit=bounds.unused_limit,
     )
     return cast("Range", details)
 

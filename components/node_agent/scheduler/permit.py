@@ -67,6 +67,9 @@ class LimitRange(NamedTuple):
     """Whether the watcher must propose each change, and may not write it."""
     returns_by_action: bool = False
     """Whether an action has raised this memory limit. A written decrease would then end with the run."""
+    unused_s: int = 0
+    unused_limit: int = 0
+    """A limit of this size has been unused for that long, when it was last counted."""
 
 
 class ContainerPermit(NamedTuple):
@@ -255,4 +258,6 @@ def _limit_range(member: Member, name: str) -> LimitRange:
         lowest_for=details.get("lowest_for", 0),
         proposes=details.get("proposes", False),
         returns_by_action=details.get("returns_by_action", False),
+        unused_s=details.get("unused_s", 0),
+        unused_limit=details.get("unused_limit", 0),
     )

@@ -52,6 +52,8 @@ class Range(TypedDict, total=False):
     lowest_for: int
     proposes: bool
     returns_by_action: bool
+    unused_s: int
+    unused_limit: int
 
 
 class Member(TypedDict):
@@ -201,3 +203,4 @@ class StatusLine(TypedDict):
     rule: str | None
     slack: tuple[int, int, int] | None
     """The fields of a `Slack`, in their order."""
+    unused_s: int | None

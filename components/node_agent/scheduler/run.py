@@ -6,11 +6,12 @@ from typing import NamedTuple
 from components.node_agent.scheduler.meters.cpu_meter import CpuMeter
 from components.node_agent.scheduler.meters.memory_meter import LONGEST_PERIOD_S, MemoryMeter
 from components.node_agent.scheduler.permit import ContainerPermit
-from components.node_agent.scheduler.plan import MEMORY
+from components.node_agent.scheduler.plan import CPU, MEMORY
 from components.node_agent.scheduler.rules.brake import Brake
 from components.node_agent.scheduler.rules.equals import GivenToEquals
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.rules.targets import EarlyReturn, SlowReturn
+from components.node_agent.scheduler.rules.unused import UnusedTime
 
 
 class AwaitedRaise(NamedTuple):
@@ -27,11 +28,12 @@ class Run:
         self.id = container_id
         self.member = member
         self.looked_at = -math.inf
+        self.unused = {name: UnusedTime(member.started_at) for name in (CPU, MEMORY)}
 
         self.cpu = CpuMeter(member.place["period_us"] / 1e6, member.started_at)
         self.follows_cpu = False
         self.cpu_due_at = 0.0
-        self.slow_return = SlowReturn()
+        self.slow_return = SlowReturn(self.unused[CPU])
         self.given_to_equals = GivenToEquals()
 
         self.memory = MemoryMeter(member.started_at)

@@ -24,6 +24,8 @@ class Status(NamedTuple):
     at: float = -math.inf
     slack: Slack | None = None
     """This is None if the limit is at rest: no rule has touched it lately, and it has nothing to give."""
+    unused_s: int | None = None
+    """For how long the limit could have stepped back, as `rules/unused.py` states it."""
 
 
 IGNORED: Final = Status(Condition.IGNORED)

@@ -81,10 +81,16 @@ class Watcher:
         """Return the statuses that have changed since they were last taken. Any further ones wait."""
         lines = []
         for container_id, name in list(islice(self._statuses, at_most)):
-            condition, rule, _at, slack = self._statuses.pop((container_id, name))
-            lines.append(
-                StatusLine(runtime_id=container_id, limit=name, condition=condition, rule=rule, slack=slack)
+            status = self._statuses.pop((container_id, name))
+            line = StatusLine(
+                runtime_id=container_id,
+                limit=name,
+                condition=status.condition,
+                rule=status.rule,
+                slack=status.slack,
+                unused_s=status.unused_s,
             )
+            lines.append(line)
         return lines
 
     def _run(self, readings: Readings, now: float) -> list[Report]:

@@ -24,11 +24,12 @@ from components.policy_manager.rules import (
     ranges,
     startup,
     starvation,
+    unused,
     verdict,
+    weights,
 )
 from components.policy_manager.rules.moves import next_moves, plan_for
 from components.policy_manager.rules.plan import Declined, WorkloadPlan
-from components.policy_manager.rules.weights import is_starting, rivals
 from components.policy_manager.state import PolicyState, Work
 from components.runtime.component import Output
 from schemas.codec import Cleared
@@ -44,6 +45,8 @@ _RULES: Final = (
     preallocation.mark_raises,
     giving_up.reconsider,
     peaks.remember,
+    unused.remember,
+    weights.count_healthy_time,
     leak.judge,
 )
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
@@ -55,7 +58,7 @@ def settle(state: PolicyState, node: Node, work: Work, *, informed: bool) -> lis
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    rival_names = rivals(node, work.at)
+    rival_names = weights.rivals(node, work.at)
     for workload in node.workloads.values():
         workload.rival = rival_names.get(workload)
 
@@ -142,7 +145,7 @@ def is_at_rest(node: Node, plans: Sequence[WorkloadPlan], now: float) -> bool:
             return False
         if (workload.involved or workload.outgrown_mib) and not workload.awaits_run(now):
             return False
-    return not any(is_starting(workload, now) for workload in node.workloads.values())
+    return not any(weights.is_starting(workload, now) for workload in node.workloads.values())
 
 
 def _current_facts(state: PolicyState, workload: Workload, work: Work) -> Facts:

@@ -8,7 +8,14 @@ from typing import NamedTuple
 from components.config.ranking import is_service
 from components.config.settings import PolicySettings
 from components.policy_manager.inputs.headroom import Headroom
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Mark, PolicyRecord, ScalingEpisode
+from components.policy_manager.inputs.record import (
+    CPU_LIMIT,
+    MEMORY_LIMIT,
+    Mark,
+    PolicyRecord,
+    ScalingEpisode,
+    Unused,
+)
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.cpu_usage import Interval
 from components.policy_manager.measurement.usage import Usage
@@ -148,6 +155,11 @@ class Facts:
         """Return whether the workload keeps a raise that it got for its own need."""
         earned = self.record.marks[name].earned if name in self.record.marks else 0
         return name in self.limits and KINDS[name].exceeds(min(earned, self.limits[name]), self.baseline(name))
+
+    def unused(self, name: str) -> Unused | None:
+        """Return the stored time for which a raise has been unused, unless the limit has changed since."""
+        unused = self.mark(name).unused
+        return unused if unused and KINDS[name].same(self.limits[name], unused.limit) else None
 
     def announced(self, name: str) -> int:
         """Return the usage of a limit that the application has announced for now, or 0."""

@@ -24,6 +24,16 @@ UNTIL_NEXT_RAISE: Final = -LONG_AGO
 
 
 @dataclass(frozen=True, kw_only=True)
+class Unused:
+    """The time for which a raise to `limit` has not been needed. It adds up across the runs of a workload."""
+
+    limit: int
+    seconds: int
+    running_s: float = 0.0
+    """For a weight, this is the `Facts.running_s` of the count. The watcher counts for the other limits."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Mark:
     """A mark is the provenance of one limit: it says why that limit is not at its baseline.
 
@@ -52,6 +62,7 @@ class Mark:
     preallocated: bool = False
     instant_at: float | None = None
     """When the node last decided on a raise by itself, or None if the last raise was for an event."""
+    unused: Unused | None = None
 
     @property
     def is_loan(self) -> bool:

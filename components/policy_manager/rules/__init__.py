@@ -10,6 +10,7 @@
   `doubted_raise` keeps those that a full node has cut short.
 - `standing` tells the node whether a service is late or in time by its own metric.
 - `weights` sets the CPU weights. `background` and `starvation` say whether a background job may borrow CPU.
+- `unused` stores for how long each raise has been unused, so that this adds up across runs.
 - `leak` only reports, and changes no limit.
 
 Most functions take the `Facts` of a workload. A parameter `name` is the name of a limit, such as `cpu_limit`.

@@ -65,7 +65,7 @@ def bounds(
             if maximum > min(facts.limits[name], facts.baseline_once_raised(name)):
                 maxima[name] = maximum
         if _takes_part(workload, facts, name, may_rise=name in maxima or name in asks):
-            ranges[name] = _range(workload, facts, name, asks.get(name))
+            ranges[name] = _range(workload, facts, name, asks.get(name)) | _unused_time(facts, name)
     if not ranges:
         return None
 
@@ -165,6 +165,12 @@ def _range(workload: Workload, facts: Facts, name: str, ask: RoomRequest | None)
             # The raise gives way only when another workload needs its own floor.
             fields |= {"floor": None, "lowest": floor_limit, "lowest_for": FLOOR_RANK}
     return fields
+
+
+def _unused_time(facts: Facts, name: str) -> dict[str, Any]:
+    """Return the fields of a `Range` that let a new run go on with the wait of the earlier ones."""
+    unused = facts.unused(name)
+    return {"unused_s": unused.seconds, "unused_limit": unused.limit} if unused else {}
 
 
 def _cpu_bounds(workload: Workload, facts: Facts, fields: dict[str, Any]) -> CpuBounds:

@@ -8,13 +8,15 @@ and none that passes a protected container, unless a lower priority has been rai
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from components.capacity.room import overlap
 from components.capacity.steps import STARTUP_WORK_S
+from components.capacity.unused_time import is_count_due
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node, has_raised_weight, runs_on
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, PolicyRecord, Unused
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import HEADROOM_S, SETTLED_S
 from components.policy_manager.rules.bottlenecks import is_crowded_out
@@ -46,7 +48,7 @@ def weight(facts: Facts) -> LimitChoice:
         return upper
     if why := _why_advance_ends(facts):
         return guaranteed._replace(why=why)
-    healthy_s = facts.now - max(facts.record.recovered_at, facts.record.raised_at, facts.running_since)
+    healthy_s = _counted_s(facts) + _uncounted_s(facts)
     if limit > guaranteed.limit and (facts.record.episode or healthy_s < _kept_s(facts)):
         return LimitChoice(limit, CauseType.PERF, mark.why)
     return (
@@ -85,6 +87,37 @@ def _why_advance_ends(facts: Facts) -> str:
 def _gives_advantage(max_shares: int, default_weight: int) -> bool:
     """Return whether a raised weight would be higher than that of an ordinary container."""
     return max_shares > max(KERNEL_CPU_SHARES, default_weight)
+
+
+def count_healthy_time(facts: Facts) -> PolicyRecord:
+    """Return the record with the time for which a raised weight has not been needed. It adds up across runs."""
+    if WEIGHT not in facts.record.marks or WEIGHT not in facts.limits:
+        return facts.record
+    mark = facts.mark(WEIGHT)
+    unused = facts.unused(WEIGHT)
+    uncounted_s = _uncounted_s(facts)
+    waits_to_return = facts.is_raised(WEIGHT) and facts.sampled and facts.rival is None
+    if facts.record.episode or facts.now - facts.record.searched_at < SETTLED_S:
+        unused = None
+    elif waits_to_return and is_count_due(facts.now - facts.running_since, uncounted_s):
+        seconds = round(_counted_s(facts) + uncounted_s)
+        unused = Unused(limit=facts.limits[WEIGHT], seconds=seconds, running_s=facts.running_s)
+    return (
+        facts.record if unused == mark.unused else facts.record.with_marks(cpu_shares=replace(mark, unused=unused))
+    )
+
+
+def _counted_s(facts: Facts) -> int:
+    unused = facts.unused(WEIGHT)
+    return unused.seconds if unused else 0
+
+
+def _uncounted_s(facts: Facts) -> float:
+    """Return for how long the present run has been healthy since that was last counted."""
+    run_s = facts.now - facts.running_since
+    if unused := facts.unused(WEIGHT):
+        return min(run_s, facts.running_s - unused.running_s)
+    return min(run_s, facts.now - max(facts.record.recovered_at, facts.record.raised_at))
 
 
 def _kept_s(facts: Facts) -> float:

@@ -123,6 +123,8 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     accounts_to_marks,
     # A record may have an announcement, and a mark or an action may have that as its cause.
     "",
+    # A mark may have the time for which its raise has been unused. Without it, that time begins with the run.
+    "",
 )
 _RECORD: Final = TypeAdapter(PolicyRecord)
 

@@ -13,6 +13,7 @@ from components.node_agent.scheduler.rules.budget import Budget
 from components.node_agent.scheduler.rules.cpu_rule import Party
 from components.node_agent.scheduler.rules.loans import Job, Part, loans
 from components.node_agent.scheduler.rules.room import Holder, Offer
+from components.node_agent.scheduler.rules.unused import UnusedTime
 from schemas.proposals import BASELINE_RANK, FLOOR_RANK
 from tests.node_agent.watcher.node import member_of
 
@@ -145,14 +146,60 @@ def test_a_job_that_may_no_longer_borrow_counts_with_its_floor():
     ],
 )
 def test_a_cpu_raise_is_halved_towards_its_rest_when_that_has_sufficed(own, busiest, lower):
-    slow, app = targets.SlowReturn(), member("app", 800, own=own | {"restore_after_s": 60})
+    slow, app = targets.SlowReturn(UnusedTime(0)), member("app", 800, own=own | {"restore_after_s": 60})
     assert [slow.step_back(app, 800, busiest, now) for now in (0, 59, 60)] == [None, None, lower]
 
 
+@pytest.mark.parametrize(("busiest", "lower"), [(0, 400), (500, None)])
+def test_when_a_peak_expires_the_whole_step_must_have_sufficed(busiest, lower):
+    slow = targets.SlowReturn(UnusedTime(0))
+    with_peak = member("app", 800, own={"restore_after_s": 60, "peak": 700})
+    slow.step_back(with_peak, 800, 0, 0)
+    slow.step_back(with_peak, 800, busiest, 30)
+    assert slow.step_back(member("app", 800, own={"restore_after_s": 60}), 800, 0, 60) == lower
+
+
 def test_each_step_back_takes_its_own_time():
-    slow, app = targets.SlowReturn(), member("app", 800, own={"restore_after_s": 60})
+    slow, app = targets.SlowReturn(UnusedTime(0)), member("app", 800, own={"restore_after_s": 60})
     readings = ((800, 0), (800, 60), (400, 61), (400, 120), (400, 121))
     assert [slow.step_back(app, limit, 0, now) for limit, now in readings] == [None, 400, None, None, 200]
+
+
+@pytest.mark.parametrize(
+    ("readings", "lower"),
+    [
+        pytest.param([(800, 0, 0), (800, 0, 20)], 400, id="it goes on from the time of earlier runs"),
+        pytest.param([(800, 0, 0), (800, 0, 19)], None, id="that time counts once"),
+        pytest.param([(300, 0, 0), (800, 0, 1), (800, 0, 21)], 400, id="the raise may come back in steps"),
+        pytest.param([(800, 500, 0), (800, 0, 20)], None, id="a use before the first review ends it"),
+        pytest.param([(800, 0, 0), (800, 500, 3), (800, 0, 62)], None, id="so does a later one"),
+        pytest.param([(900, 0, 0), (900, 0, 20)], None, id="it does not count for another limit"),
+        pytest.param([(800, 0, 0), (400, 0, 1), (800, 0, 2), (800, 0, 22)], None, id="nor for a new raise"),
+    ],
+)
+def test_a_raise_that_earlier_runs_have_not_used_for_40_of_60_s(readings, lower):
+    slow = targets.SlowReturn(UnusedTime(0))
+    app = member("app", 800, own={"restore_after_s": 60, "unused_s": 40, "unused_limit": 800})
+    assert [slow.step_back(app, limit, busiest, now) for limit, busiest, now in readings][-1] == lower
+
+
+@pytest.mark.parametrize(
+    ("own", "used_each_s", "stated"),
+    [
+        pytest.param({}, 9999, [4, 8, 16, 32, 64, 128, 256, 512, 812, 1112], id="an idle raise"),
+        pytest.param({}, 3, [], id="a raise that is in use"),
+        pytest.param({"rest": 800}, 9999, [], id="a limit at its target"),
+        pytest.param({"restore_after_s": 20, "peak": 800}, 9999, [4, 8, 16, 20], id="a raise that its peaks keep"),
+    ],
+)
+def test_the_unused_time_is_stated_seldom(own, used_each_s, stated):
+    unused = UnusedTime(0)
+    slow, app = targets.SlowReturn(unused), member("app", 800, own={"restore_after_s": 3600} | own)
+    seen = set()
+    for now in range(1200):
+        slow.step_back(app, 800, 0 if now % used_each_s else 800, now)
+        seen.add(unused.stated_s(app.cpu, 800))
+    assert sorted(seen - {None}) == stated
 
 
 def test_an_early_return_waits_longer_after_each_relapse_until_that_is_forgotten():

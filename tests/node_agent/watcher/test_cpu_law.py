@@ -269,14 +269,26 @@ def test_throttling_before_an_action_takes_one_thread_no_further_than_a_whole_cp
 
 def test_counters_that_begin_anew_after_a_restart_are_no_negative_usage():
     meter = CpuMeter(0.1, 0.0)
-    for step in range(40):
+    for step in range(140):
         now = 10 + step * 0.025
-        counters = CpuCounters(step % 20 * 10_000, 5_000 * (step < 20))
-        meter.forget_if_restarted(counters)
+        counters = CpuCounters(step * 10_000, 5_000) if step < 20 else CpuCounters((step - 20) * 10_000, 0)
+        meter.forget_if_restarted(counters, now)
         meter.add(counters, 500, now)
         usage = meter.usage(now)
         assert usage is None or usage.mean == pytest.approx(400)
     assert usage is not None
+
+
+def test_a_restart_that_the_permit_does_not_know_yet_is_ignored_like_any_start():
+    meter = CpuMeter(0.1, 0.0)
+    meter.add(CpuCounters(900_000, 0), 100, 10.0)
+    suspect_at = []
+    for step in range(1, 30):
+        now, throttled = 10 + step / 10, CpuCounters(step * 10_000, step * 90_000)
+        meter.forget_if_restarted(throttled, now)
+        if meter.add(throttled, 100, now):
+            suspect_at.append(now)
+    assert suspect_at[0] == pytest.approx(12.1, abs=0.11)
 
 
 def collect_garbage(node, services, chance, seconds):

@@ -121,9 +121,11 @@ class CpuMeter:
         """The time until the next reading."""
         return SUSPECT_PERIOD_S if self._suspicion else CPU_PERIOD_S
 
-    def forget_if_restarted(self, counters: CpuCounters) -> None:
+    def forget_if_restarted(self, counters: CpuCounters, now: float) -> None:
         """Begin anew if the counters have fallen. The container has then restarted before the permit knows it."""
         if self._readings and counters.used_us < self._readings[-1].counters.used_us:
+            # A raise for the work of this start would replace the higher one that it is about to get back.
+            self._ignores_throttling_until = now + STARTUP_WORK_S
             self._readings.clear()
             self._suspicion = None
             self._window_began_at = -math.inf
@@ -197,7 +199,9 @@ class CpuMeter:
         if has_run:
             newest.period_usage = self._mean(self._quota_period_s)
             self._bursts.add_period(newest.period_usage, now)
-            self._busiest = max(self._busiest, newest.period_usage)
+            # Nearly every start takes all that it gets for a moment. That causes no raise, so it keeps none.
+            if now >= self._ignores_throttling_until:
+                self._busiest = max(self._busiest, newest.period_usage)
 
     def _judge_throttling(self, previous: _Reading, limit: int, now: float) -> None:
         """Suspect a shortage if the throttling in the last period was long enough."""

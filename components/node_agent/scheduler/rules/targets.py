@@ -1,6 +1,7 @@
 """The rules for where an undisturbed limit drifts to. That place is its target, which the messages call `rest`.
 
 1. A raise is divided by `factor` when the result has sufficed for `restore_after_s`, down to the target.
+   `unused.py` says how that time adds up across runs.
 2. A limit below its target gets free capacity, when nobody has asked for more for `CALM_S`. Lenders come first,
    and also get what the borrowers no longer use. The others follow by priority and name, and also get the unused
    preallocation of those that come after them.
@@ -23,6 +24,7 @@ from components.node_agent.scheduler.rules.room import (
     is_preallocated,
     turn,
 )
+from components.node_agent.scheduler.rules.unused import UnusedTime
 
 CALM_S: Final = 5.0
 """The raises of one peak follow each other faster, so nothing is handed out between two of them."""
@@ -45,9 +47,12 @@ def usable_share(bounds: LimitRange) -> float:
 class SlowReturn:
     """Applies rule 1 to the CPU limit of one run. `memory_rule.step_back` applies it to memory."""
 
-    def __init__(self) -> None:
+    def __init__(self, unused: UnusedTime) -> None:
+        self._unused = unused
         self._limit = 0
         self._needed_at = -math.inf
+        self._whole_step_needed_at = -math.inf
+        """A remembered peak shortens a step, but may expire. So the wait for the whole step is timed as well."""
 
     def step_back(self, member: ContainerPermit, limit: int, busiest: float, now: float) -> int | None:
         """Return the lower limit that has sufficed for long enough, or None if there is none.
@@ -55,16 +60,31 @@ class SlowReturn:
         `busiest` is the usage in the busiest period since the last call.
         """
         bounds = member.cpu
-        bottom = max(bounds.floor or bounds.lowest or limit, bounds.target, bounds.peak)
-        lower = min(limit - SMALLEST_CHANGE, math.ceil(limit / member.factor))
-        if lower < bottom + SMALLEST_CHANGE:
-            lower = bottom
-        is_needed = busiest > min(SUFFICIENT_SHARE, usable_share(bounds)) * lower
-        if limit != self._limit or is_needed:
+        lasting_target = bounds.target if bounds.target > bounds.peak else 0
+        bottom = max(bounds.floor or bounds.lowest or limit, lasting_target)
+        after_whole_step = _one_step_down(limit, member.factor, bottom)
+        lower = _one_step_down(limit, member.factor, max(bottom, bounds.peak))
+        share = min(SUFFICIENT_SHARE, usable_share(bounds))
+
+        if limit != self._limit:
             self._limit = limit
+            self._needed_at = now - self._unused.inherit(bounds, limit)
+            self._whole_step_needed_at = self._needed_at
+        if busiest > share * lower:
             self._needed_at = now
-        has_sufficed = bounds.restore_after_s is not None and now - self._needed_at >= bounds.restore_after_s
-        return lower if has_sufficed and lower < limit else None
+        if busiest > share * after_whole_step:
+            self._whole_step_needed_at = now
+
+        after_s = bounds.restore_after_s or math.inf
+        unused_s = min(after_s, now - self._whole_step_needed_at)
+        self._unused.count(limit, unused_s if after_whole_step < limit else 0, now)
+        needed_at = self._whole_step_needed_at if lower == after_whole_step else self._needed_at
+        return lower if now - needed_at >= after_s and lower < limit else None
+
+
+def _one_step_down(limit: int, factor: float, bottom: int) -> int:
+    lower = min(limit - SMALLEST_CHANGE, math.ceil(limit / factor))
+    return bottom if lower < bottom + SMALLEST_CHANGE else lower
 
 
 class EarlyReturn:

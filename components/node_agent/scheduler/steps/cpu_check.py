@@ -37,7 +37,7 @@ def _read_counters(look: Look, run: Run) -> None:
 
     # The readings come first, because the meter must get them only once.
     counters = readings.cpu_counters(run.id)
-    meter.forget_if_restarted(counters)
+    meter.forget_if_restarted(counters, now)
     limit = readings.limit(run.id, CPU) if meter.needs_limit(counters, now) else None
     was_raised_by_others = limit is not None and limit > meter.limit
     has_real_time = was_raised_by_others and readings.has_real_time_threads(run.id)

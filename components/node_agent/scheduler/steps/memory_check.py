@@ -126,10 +126,15 @@ def _step_back_if_unused(look: Look, run: Run) -> None:
         rule = Rule.EARLY_RETURN
         after_s = min(after_s, run.early_return.after_s(look.now))
     floor = int(run.memory_floor)
-    lower = memory_rule.step_back(run.memory, floor, run.member.factor, after_s, targets.usable_share(bounds))
+    meter = run.memory
+    unused = run.unused[MEMORY]
+    meter.needed_at -= unused.inherit(bounds, meter.limit)
+    lower = memory_rule.step_back(meter, floor, run.member.factor, after_s, targets.usable_share(bounds))
+    if bounds.returns_by_action:
+        unused.count(meter.limit, meter.read_at - meter.needed_at, look.now)
     if lower is None:
         return
-    change = Change(run.id, MEMORY, run.memory.limit, lower)
+    change = Change(run.id, MEMORY, meter.limit, lower)
     if bounds.returns_by_action or bounds.floor is None:
         look.propose(change, Purpose.RETURN, rule)
     else:

@@ -91,7 +91,9 @@ def _measure_batch(look: Look, batch: Sequence[tuple[Run, str, Status]]) -> None
     for run, name, status in batch:
         limit_id = (run.id, name)
         measured = _measure(look, run, name)
-        look.state.statuses.put(limit_id, status._replace(slack=_stated(look, limit_id, measured)))
+        stated = _stated(look, limit_id, measured)
+        unused_s = run.unused[name].stated_s(run.member.range(name), stated.in_force) if stated else None
+        look.state.statuses.put(limit_id, status._replace(slack=stated, unused_s=unused_s))
 
 
 def _measure(look: Look, run: Run, name: str) -> Slack | None:
