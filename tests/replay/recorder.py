@@ -68,6 +68,10 @@ class Recorder:
     def due_at(self):
         return self._watcher.due_at
 
+    @property
+    def has_news(self):
+        return bool(self._proposals or self._refusals) or self._watcher.has_news
+
     def refresh(self):
         self._record("refresh", self._now)
 

@@ -27,18 +27,6 @@ def decide(readings: Readings, permit: NodePermit, state: SchedulerState, now: f
     return _run_agenda(Look(readings, permit, state, now))
 
 
-def skip_idle_look(state: SchedulerState, now: float) -> bool:
-    """End a look in which no container has run, if nothing else is due. Return whether that was possible.
-
-    `decide` would come to the same result. This is much cheaper, and nearly every look at an idle node ends here.
-    """
-    if state.unsettled or state.unread or now >= state.next_review_at or state.shortest_period_s is None:
-        return False
-    state.looked_at = now
-    state.next_look_at = now + state.shortest_period_s
-    return True
-
-
 def _run_agenda(look: Look) -> Decision:
     state = look.state
     while state.agenda:

@@ -40,6 +40,8 @@ class Run:
         self.memory_due_at = 0.0
         self.is_outdated = True
         """Whether its memory usage must be read even if its total is unchanged."""
+        self.has_calm_memory = False
+        """Whether its last check has led to nothing, so that another with the same total would not either."""
         self.total_at_reading: float | None = None
         self.resident_at_reading = 0.0
         """Its resident memory at the last reading. That value holds while its total is `total_at_reading`."""

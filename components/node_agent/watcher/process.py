@@ -81,7 +81,8 @@ def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
                 watcher.refresh()
                 is_outdated = False
                 problem = None
-            _look(watcher, pool, now)
+            for report in watcher.look(now):
+                _send(report | _memory_step(report, pool.plan))
         except OSError as error:
             # A watcher that cannot raise limits must not hold anybody.
             watcher.remove_brakes(now)
@@ -90,7 +91,7 @@ def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
             retry_at = now + RETRY_S
             heartbeat_at = min(heartbeat_at, retry_at)
 
-        unsent = _send_statuses(watcher, unsent)
+        unsent = _send_news(watcher, unsent)
         if now >= heartbeat_at:
             heartbeat_at = now + HEARTBEAT_S
             _send({"problem": problem})
@@ -107,13 +108,15 @@ def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
             is_outdated = True
 
 
-def _look(watcher: Watcher, pool: Pool, now: float) -> None:
-    for report in watcher.look(now):
-        _send(report | _memory_step(report, pool.plan))
+def _send_news(watcher: Watcher, unsent: list[StatusLine]) -> list[StatusLine]:
+    """Send the refusals, the proposals and some statuses. Return the statuses that could not be sent."""
+    if not (unsent or watcher.has_news):
+        return unsent
     for refusal in watcher.take_refusals():
         _send({"refused": refusal})
     for proposal in watcher.take_proposals():
         _send({"proposed": proposal})
+    return _send_statuses(watcher, unsent)
 
 
 def _memory_step(report: Report, plan: Plan) -> Report:

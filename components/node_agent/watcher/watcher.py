@@ -1,11 +1,13 @@
 """The watcher's loop: ask the scheduler, read or write what it asks for, and repeat that until the look ends."""
 
 from itertools import islice
+from typing import Any
 
-from components.node_agent.scheduler.decide import decide, skip_idle_look
+from components.node_agent.scheduler.decide import decide
 from components.node_agent.scheduler.decision import Decision
 from components.node_agent.scheduler.plan import Plan, Proposal, Refusal, StatusLine
-from components.node_agent.scheduler.readings import SHARED_STATE, Cause, Readings
+from components.node_agent.scheduler.readings import SHARED_STATE, Cause, Readings, Request
+from components.node_agent.scheduler.shortcuts import first_readings, skip_calm_look, skip_idle_look
 from components.node_agent.scheduler.state import Measurements, Report, SchedulerState
 from components.node_agent.scheduler.status import LimitId, Status
 from components.node_agent.watcher.executor import execute
@@ -35,6 +37,11 @@ class Watcher:
         """When `look` has work next."""
         return 0.0 if self._followed_plan is None else self.state.next_look_at
 
+    @property
+    def has_news(self) -> bool:
+        """Whether any proposals, refusals or statuses wait to be taken."""
+        return bool(self._proposals or self._refusals or self._statuses)
+
     def refresh(self) -> None:
         """Follow a new plan, and read every container again, because its limits may have changed."""
         self._pool.refresh()
@@ -51,7 +58,11 @@ class Watcher:
         awake = self._sampler.awake(now)
         if not awake and skip_idle_look(self.state, now):
             return []
-        return self._run(Readings(Cause.TIME, awake, self._pool.claims), now)
+        values: dict[Request, Any] = {}
+        self._sampler.read(first_readings(self.state, awake, now), values, now)
+        if skip_calm_look(self.state, awake, values, now):
+            return []
+        return self._run(Readings(Cause.TIME, awake, self._pool.claims, values), now)
 
     def alarm(self, now: float) -> None:
         """Note that the kernel reports a trip of some brake. The next look reacts to it."""

@@ -46,9 +46,8 @@ def check_containers(look: Look, awake: Sequence[str]) -> None:
     look.then(_after_checks, runs)
 
 
-def _check_batch(look: Look, runs: Sequence[Run]) -> None:
-    """Plan the checks that are due, and ask for their cheap counters. They ask for more if those show a change."""
-    now = look.now
+def counters_due(runs: Sequence[Run], now: float) -> list[Request]:
+    """Return the cheap readings with which the checks of these runs begin."""
     requests: list[Request] = []
     for run in runs:
         if now >= run.memory_due_at and run.member.memory.maximum:
@@ -57,15 +56,25 @@ def _check_batch(look: Look, runs: Sequence[Run]) -> None:
                 requests.append((Source.BRAKE_TRIPS, run.id))
         if now >= run.cpu_due_at and run.follows_cpu:
             requests.append((Source.CPU_COUNTERS, run.id))
-    look.readings.require(requests)
+    return requests
 
+
+def _check_batch(look: Look, runs: Sequence[Run]) -> None:
+    """Plan the checks that are due, and ask for their cheap counters. They ask for more if those show a change."""
+    now = look.now
+    look.readings.require(counters_due(runs, now))
     for run in runs:
         run.slept_until(look.state.looked_at)
         run.looked_at = now
         if now >= run.memory_due_at and run.member.memory.maximum:
-            look.then(memory_check.check_memory, run)
+            look.then(_check_memory, run)
         if now >= run.cpu_due_at and run.follows_cpu:
             look.then(cpu_check.check_cpu, run)
+
+
+def _check_memory(look: Look, run: Run) -> None:
+    memory_check.check_memory(look, run)
+    run.has_calm_memory = not (look.next_steps or look.writes or run.brake)
 
 
 def _after_checks(look: Look, checked: Sequence[Run]) -> None:
@@ -91,7 +100,12 @@ def _finish(look: Look, checked: Sequence[Run]) -> None:
         look.writes.append(NoteGrowth(*state.growth.popitem()))
     if state.shortest_period_s is None:
         state.shortest_period_s = min((run.memory_period_s for run in state.runs.values()), default=math.inf)
-    due_at = look.now + state.shortest_period_s
+    state.next_look_at = next_look_at(checked, state.shortest_period_s, look.now)
+
+
+def next_look_at(checked: Sequence[Run], shortest_period_s: float, now: float) -> float:
+    """Return when the look after this one is due."""
+    due_at = now + shortest_period_s
     for run in checked:
         due_at = min(due_at, run.next_reading_at)
-    state.next_look_at = max(due_at, look.now + SHORTEST_PERIOD_S)
+    return max(due_at, now + SHORTEST_PERIOD_S)
