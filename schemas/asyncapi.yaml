@@ -4805,6 +4805,10 @@ components:
         oom_killed:
           type: boolean
           description: whether the kernel ended its last run for lack of memory
+        restored_with:
+          description: 'set if a checkpoint has ended its last run: the limits that a restore gets'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         address:
           maxLength: 64
           type: string
@@ -8121,7 +8125,7 @@ components:
         for_workload:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: 'with ROOM: who gets the capacity'
+          description: 'with ROOM: who gets the capacity; with RETURN: who may need it'
       required:
       - workload_id
       - runtime_id

@@ -13,7 +13,7 @@ class Rule(StrEnum):
     MEMORY_RETURN = "MEMORY_RETURN"
     """A memory raise has been unused for long enough."""
     EARLY_RETURN = "EARLY_RETURN"
-    """An unused memory raise holds what another container's target lacks."""
+    """An unused memory raise holds what another container's target lacks, or what its peak could not wait for."""
     STARTUP_WORK = "STARTUP_WORK"
     """Throttling in the first moments of a run is no shortage."""
     CPU_SHORTAGE = "CPU_SHORTAGE"

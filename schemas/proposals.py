@@ -37,7 +37,7 @@ class Purpose(StrEnum):
     """Why the agent proposes to change a limit."""
 
     SHORTAGE = "SHORTAGE"
-    """The limit holds its container back."""
+    """The limit holds its container back, or its memory is about to reach the limit."""
     NEED = "NEED"
     """The change answers the `need` in the permit."""
     ROOM = "ROOM"

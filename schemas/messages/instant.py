@@ -240,7 +240,9 @@ class Proposal(Frozen):
     before: Count = Field(description="the limit in force, in millicores or MiB")
     after: Count = Field(description="the proposed limit; equal to `before`: there is no room for its need")
     purpose: Purpose = Field(description="what the change is for")
-    for_workload: Name | None = Field(None, description="with ROOM: who gets the capacity")
+    for_workload: Name | None = Field(
+        None, description="with ROOM: who gets the capacity; with RETURN: who may need it"
+    )
 
 
 class PermitStatus(LongMessage):

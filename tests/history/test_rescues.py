@@ -89,8 +89,11 @@ def test_each_peak_between_two_samples_is_counted():
 def test_a_raise_that_came_just_after_a_kill_has_not_helped():
     car = SmallNode()
     car.serve("app", instant="false")
-    car.need("app", memory=62)
-    car.until(lambda: car.memory("app") == 128, 10)
+    for used in range(10, 62):  # So slow a growth is left to MonitoringServer.
+        if car.memory("app") == 64:
+            car.need("app", memory=used)
+            car.wait(0.5)
+    assert car.memory("app") == 128
     kill = ContainerUse(
         workload_id="app",
         runtime_id=car.all(NodeSnapshot)[-1].containers[0].runtime_id,

@@ -251,8 +251,8 @@ def test_a_memory_raise_that_proves_needless_is_called_so_and_steps_back(node):
     vehicle = node()
     vehicle.add("app", 200, 100, needs=10, **APP)
     vehicle.wait(2)
-    for _ in vehicle.run(2):
-        vehicle.need("app", memory=min(vehicle.needs["app"].memory + 2, 85))
+    for _ in vehicle.run(11, 0.25):  # So slow a growth is left to MonitoringServer.
+        vehicle.need("app", memory=min(vehicle.needs["app"].memory + 1, 89))
     assert vehicle.memory("app") == 200
     vehicle.wait(30)
     assert [one.verdict for one in vehicle.all(PerfEffect)] == ["NEEDLESS"]
@@ -263,7 +263,7 @@ def test_a_memory_raise_that_proves_needless_is_called_so_and_steps_back(node):
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("policy", "kept"),
-    [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 224)],
+    [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 213)],
     ids=["the watcher follows the next peak", "never", "without instant raises"],
 )
 def test_what_stays_of_the_memory_that_a_start_took(node, policy, kept):

@@ -256,7 +256,7 @@ def test_memory_that_is_in_use_is_not_taken_for_a_higher_priority(node, instant)
         vehicle.need(name, memory=memory)
         lowest = min(vehicle.memory("job-low") for _ in vehicle.run(5, 0.25))
     assert lowest > 1600
-    assert instant or vehicle.changes("job-low", "memory_limit")[:2] == [2400, 1632]
+    assert instant or vehicle.changes("job-low", "memory_limit")[:3] == [2400, 2487, 1632]
 
 
 @pytest.mark.thorough

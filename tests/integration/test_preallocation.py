@@ -496,11 +496,8 @@ def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
     for used in (160, 290):
         use(full, "grows", used)
         full.wait(1)
-    assert not full.actions("grows", began) and full.retained[f"resources/capacity/{NODE}"].available.memory >= 400
+    assert full.memory("grows") == 800
     assert {one.cause.for_workload for one in full.actions("b", began)} == {"grows"}
-    use(full, "grows", 380)
-    full.until(lambda: full.memory("grows") == 800, 2)
-    assert not full.actions("grows", began)[0].keeps_room, "the raise did not have to wait"
 
 
 def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(car):

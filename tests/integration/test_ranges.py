@@ -96,7 +96,7 @@ def test_services_that_grow_together_beside_a_preallocation_are_raised_once_and_
     assert car.instant or [car.changes(name, "memory_limit") for name in "abc"] == [[1800]] * 3
 
 
-def test_room_is_kept_for_fast_growth_only_until_its_raise(make):
+def test_fast_growth_gets_one_raise_and_no_room_is_kept_beyond_it(make):
     car = make()
     car.add("web", 100, 900, **SERVICE)
     car.needs.clear()
@@ -105,7 +105,7 @@ def test_room_is_kept_for_fast_growth_only_until_its_raise(make):
         car.runtime.set_usage("web", Amount(memory=used))
         car.wait(0.1)
     owed = [one.owed["web"].memory_limit for _, one in car.said if isinstance(one, PermitRequest) and one.owed]
-    assert car.memory("web") == 1800 and set(owed) == (set() if car.instant else {1800})
+    assert car.memory("web") == 1800 and not owed
 
 
 def test_a_memory_raise_that_found_no_room_comes_when_there_is_some(make):

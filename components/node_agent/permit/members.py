@@ -119,12 +119,12 @@ def _with_bounds(member: ContainerPermit, bounds: InstantBounds, written: Abstra
         cpu = cpu._replace(floor=bounds.least_cpu, maximum=bounds.most.cpu_limit)
         cpu = _with_details(cpu, bounds.cpu or _NO_DETAILS, proposes=CPU not in written)
 
-    # Memory grows too fast for a proposal, so where it cannot be written, only an event asks for more.
-    memory = member.memory._replace(maximum=bounds.most.memory_limit if MEMORY in written else None)
+    memory = member.memory
     if bounds.memory:
-        memory = _with_details(
-            memory._replace(floor=bounds.memory.floor), bounds.memory, proposes=MEMORY not in written
-        )
+        memory = memory._replace(floor=bounds.memory.floor, maximum=bounds.most.memory_limit)
+        memory = _with_details(memory, bounds.memory, proposes=MEMORY not in written)
+    elif MEMORY in written:
+        memory = memory._replace(maximum=bounds.most.memory_limit)
 
     role: CpuRole | None = None
     max_borrowed = None

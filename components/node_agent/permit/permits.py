@@ -275,7 +275,7 @@ class Permits:
         else:
             self._start_bounds.learn(permit, seen)
         permit = self._start_bounds.completed(permit, seen)
-        startable = permit.workloads if permit.starts else ()
+        startable = tuple(bounds for bounds in permit.workloads if permit.starts and not bounds.proposes)
         start_limits = self._runs.start_limits(startable, seen, now.monotonic, now.epoch_ms)
         # `completed` has appended the bounds of the runs that ResourceManager's permit does not name.
         appended = permit.workloads[len(self._permit.workloads) :]

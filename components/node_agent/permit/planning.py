@@ -125,8 +125,8 @@ class Planner:
                 watched.append(applied)
             else:
                 members[container_id] = member
-            if member.cpu.maximum and member.cpu.proposes:
-                proposing[run.name] = Limits(cpu_limit=member.cpu.maximum)
+            if maximums := _proposed_maximums(member):
+                proposing[run.name] = Limits.model_validate(maximums)
         self._made.keep_only(members)
         self._members = self._with_earlier_members(members, permit, seen, is_stored=starts.is_stored)
         node_permit = _node_permit(permit, self._members)
@@ -300,6 +300,11 @@ class Planner:
             member = earlier[member_id]
             counted[member_id] = unwatched(member, _pending(permit, member.name), has_ended=member_id in ended_ids)
         return counted
+
+
+def _proposed_maximums(member: ContainerPermit) -> Amounts:
+    ranges = {name: member.range(name) for name in ROOMS}
+    return {name: bounds.maximum for name, bounds in ranges.items() if bounds.maximum and bounds.proposes}
 
 
 def _with_pending_of(member: ContainerPermit, earlier: ContainerPermit | None) -> ContainerPermit:

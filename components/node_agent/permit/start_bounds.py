@@ -73,7 +73,8 @@ class StartBounds:
         containers = {container.id: container for container in seen.containers}
         for bounds in permit.workloads:
             container = containers.get(bounds.runtime_id)
-            if container and container.alive and bounds.memory and bounds.most.memory_limit:
+            is_instant = bounds.memory and bounds.most.memory_limit and not bounds.proposes
+            if container and container.alive and is_instant:
                 last = known.pop(bounds.workload_id, None)
                 of_memory = self._of_memory.get(container.id, (bounds,), partial(_of_memory, bounds))
                 known[bounds.workload_id] = Known(identity=self._identity(container, last), bounds=of_memory)

@@ -33,6 +33,9 @@ def measure_memory(look: Look, run: Run) -> None:
     period_before_s = run.memory_period_s
     run.total_at_reading = total
     run.resident_at_reading = memory.resident
+    if run.member.memory.proposes and limit > run.memory.limit:
+        run.forecast.begin_anew()
+    run.forecast.add(run.memory.used, run.memory.read_at, memory.resident + memory.swapped, look.now)
     growth = run.memory.add(memory, limit, look.now)
     if growth:
         state.growth[run.id] = growth

@@ -138,6 +138,11 @@ class ContainerPermit(NamedTuple):
         return bool(self.moves_cpu or self.memory.maximum or self.memory.floor or self.has_details)
 
     @property
+    def raises_memory_instantly(self) -> bool:
+        """Whether the watcher writes the raises of its memory limit."""
+        return bool(self.memory.maximum) and not self.memory.proposes
+
+    @property
     def raises_cpu_by_action(self) -> bool:
         """Whether a CPU raise is only proposed. That of a job is, because nobody waits for it."""
         return self.cpu_role == "job" or self.cpu.proposes

@@ -4,6 +4,7 @@ import math
 from typing import NamedTuple
 
 from components.node_agent.scheduler.meters.cpu_meter import CpuMeter
+from components.node_agent.scheduler.meters.memory_forecast import MemoryForecast
 from components.node_agent.scheduler.meters.memory_meter import LONGEST_PERIOD_S, MemoryMeter
 from components.node_agent.scheduler.permit import ContainerPermit
 from components.node_agent.scheduler.plan import CPU, MEMORY
@@ -37,6 +38,7 @@ class Run:
         self.given_to_equals = GivenToEquals()
 
         self.memory = MemoryMeter(member.started_at)
+        self.forecast = MemoryForecast()
         self.memory_due_at = 0.0
         self.is_outdated = True
         """Whether its memory usage must be read even if its total is unchanged."""
@@ -65,7 +67,7 @@ class Run:
     @property
     def memory_period_s(self) -> float:
         """The time between two readings of its memory. Fast ones help only while a raise could come too late."""
-        if self.memory.limit >= (self.member.memory.maximum or 0):
+        if self.member.memory.proposes or self.memory.limit >= (self.member.memory.maximum or 0):
             return LONGEST_PERIOD_S
         if self.brake and self.brake.guards and not self.memory.rate:
             return LONGEST_PERIOD_S

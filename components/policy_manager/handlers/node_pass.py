@@ -66,7 +66,7 @@ def settle(state: PolicyState, node: Node, work: Work, *, informed: bool) -> lis
     node_inputs = (state.pauses, node.policy_at_risk)
     cached = plan_cache.still_valid(node, cached, node_inputs) if informed else {}
     uncached = [workload for workload in node.workloads.values() if workload not in cached]
-    involved = _update_involved(state, uncached, work)
+    involved = _update_involved(state, node, uncached, work)
     drafts = [plan_for(node, workload, facts) for workload, facts in involved.items()]
     drafts.sort(key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority))
     plans = [_carry_out(state, node, draft, work) for draft in drafts]
@@ -123,7 +123,9 @@ def _note_answers(plan: WorkloadPlan, work: Work) -> None:
         plan.facts = replace(facts, record=record)
 
 
-def _update_involved(state: PolicyState, workloads: Collection[Workload], work: Work) -> dict[Workload, Facts]:
+def _update_involved(
+    state: PolicyState, node: Node, workloads: Collection[Workload], work: Work
+) -> dict[Workload, Facts]:
     """Apply the rules to each of these workloads that needs a plan, and return the facts of those."""
     involved = {}
     for workload in workloads:
@@ -131,7 +133,8 @@ def _update_involved(state: PolicyState, workloads: Collection[Workload], work: 
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         if workload.reported is None and workload.awaits_run(work.at):
             continue  # it holds no capacity, and its record may stay for months
-        if workload.involved or workload.has_preallocation or workload.outgrown_mib or workload.rival:
+        needs_plan = workload.involved or workload.has_preallocation or workload.outgrown_mib or workload.rival
+        if needs_plan or MEMORY_LIMIT in node.proposals(workload):  # the node may see a peak before any event
             involved[workload] = _update_record(state, workload, work)
         workload.has_missed = workload.has_missed and (not workload.has_metric or workload.rank.is_late)
     return involved

@@ -9,7 +9,7 @@ from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import CachedBounds, Workload
 from components.policy_manager.rules import permit
-from components.policy_manager.rules.permit import comes_second, next_memory_raise
+from components.policy_manager.rules.permit import comes_second
 from components.policy_manager.rules.plan import WorkloadPlan
 from components.policy_manager.rules.standing import standing_of
 from components.policy_manager.state import PolicyState, Work
@@ -68,7 +68,7 @@ def update(
             ranked.append((-workload.priority, workload.name, bounds))
     ranked.sort(key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
-    pending = _pending_raises(state, node, plans, at) if workloads else {}
+    pending = _pending_raises(node, plans) if workloads else {}
     starts = _start_terms(state, node, workloads)
     protection = _protection(node, [bounds for bounds in workloads if bounds.least_cpu])
     pinned = node.passes() or None
@@ -104,7 +104,7 @@ def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | Non
 
 def _start_terms(state: PolicyState, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:
     """Return what the agent may do for a container that PolicyManager does not know yet, or None if nothing."""
-    with_memory = {bounds.workload_id for bounds in granted if bounds.most.memory_limit}
+    with_memory = {bounds.workload_id for bounds in granted if bounds.most.memory_limit and not bounds.proposes}
     pauses = [
         NodePause(paused=pause.paused, workload=pause.workload)
         for pause in state.pauses
@@ -126,21 +126,21 @@ def _start_terms(state: PolicyState, node: Node, granted: Sequence[InstantBounds
     )
 
 
-def _pending_raises(state: PolicyState, node: Node, plans: Sequence[WorkloadPlan], at: float) -> dict[str, Limits]:
+def _pending_raises(node: Node, plans: Sequence[WorkloadPlan]) -> dict[str, Limits]:
     """Return, by workload, the limits for which the node must keep room. They become the permit's `owed`."""
     is_asked = any(plan.asks for plan in plans)
     pending = {}
     for workload in node.workloads.values():
         if not workload.reported:
             continue
-        targets = _pending_targets(state, workload, at, is_asked=is_asked)
+        targets = _pending_targets(workload, is_asked=is_asked)
         target = reduce(Limits.merged, targets, Limits()).only(ROOMS)
         if not target.empty:
             pending[workload.name] = target
     return {name: pending[name] for name in sorted(pending)[:PERMITTED_MAX]}
 
 
-def _pending_targets(state: PolicyState, workload: Workload, at: float, *, is_asked: bool) -> list[Limits]:
+def _pending_targets(workload: Workload, *, is_asked: bool) -> list[Limits]:
     """Return the targets of a workload's raises that wait for capacity, or are about to come."""
     targets = [action.waits_for for action in workload.foreign.values() if action.waits_for]
     if workload.reported and workload.reported.withheld:
@@ -152,10 +152,6 @@ def _pending_targets(state: PolicyState, workload: Workload, at: float, *, is_as
         targets.append(
             Limits.model_validate({name: target for name in ROOMS if (target := workload.raises(name))})
         )
-    if workload.fills_memory_at is not None and workload.runs:
-        sampled_limit = workload.sample.limits.memory_limit if workload.sample else None
-        if sampled_limit == workload.limits(at).get(MEMORY_LIMIT):
-            targets.append(Limits(memory_limit=next_memory_raise(state.facts(workload, at))))
     return targets
 
 

@@ -13,14 +13,11 @@ from components.policy_manager.inputs.node import runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT, PolicyRecord
 from components.policy_manager.inputs.reported import ReportedState
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.measurement.tuning import SETTLED_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules import starvation
 from components.policy_manager.state import PolicyState, Work
 from components.runtime.clock_steps import age_ms
-from components.signals.memory_forecast import reaches_limit_soon
 from components.signals.memory_peaks import STEADY_S
-from components.signals.periods import CFS_PERIOD_S
 from components.signals.signs import Signs, unseen_in
 from schemas.codec import Cleared
 from schemas.limits import Limits, is_lowest_weight
@@ -108,7 +105,6 @@ def _tell_sizing(state: PolicyState, workload: Workload) -> None:
 def _on_sample(state: PolicyState, workload: Workload, sample: ContainerUse, now: float) -> None:
     # These come first, because they compare the sample with the previous one.
     _note_memory_usage(state, workload, sample, now)
-    _note_fast_growth(state, workload, sample, now)
     _note_starvation(state, workload, sample, now)
     workload.sample = sample
     workload.sampled_at = now
@@ -131,27 +127,6 @@ def _takes_all(workload: Workload, sample: ContainerUse) -> bool:
     has_filled = workload.takes_all or used >= TAKES_ALL_SHARE * size > 0
     needed = needed_cpu(used, (sample.cpu_pressure_percent or 0) / 100, len(sample.runs_on))
     return has_filled and needed >= WANTS_ALL_SHARE * size
-
-
-def _note_fast_growth(state: PolicyState, workload: Workload, sample: ContainerUse, now: float) -> None:
-    """Notice memory that is about to reach a limit which only an action can raise.
-
-    After the event, there would be no time to lower a neighbour first. So the node is asked for room before it.
-    """
-    before = workload.sample
-    limit = sample.limits.memory_limit
-    last_at = workload.fills_memory_at
-    if before is None or limit is None or not workload.watches_memory:
-        return
-    grown = sample.usage.memory - before.usage.memory
-    span_s = max(now - workload.sampled_at, CFS_PERIOD_S)
-    node = state.nodes[workload.node]
-    if reaches_limit_soon(sample.usage.memory, grown, span_s, limit) and not node.moves_memory(workload):
-        workload.fills_memory_at = now
-    elif last_at is not None and (now - last_at >= SETTLED_S or limit != before.limits.memory_limit):
-        workload.fills_memory_at = None
-    if (last_at is None) != (workload.fills_memory_at is None):
-        state.mark_changed(workload)
 
 
 def _note_memory_usage(state: PolicyState, workload: Workload, sample: ContainerUse, now: float) -> None:

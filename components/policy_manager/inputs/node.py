@@ -95,7 +95,8 @@ class Node:
 
     def moves_cpu(self, workload: Workload) -> bool:
         """Return whether the agent raises this CPU limit at the moment of need, or proposes that."""
-        proposes = self.answer is not None and workload.name in (self.answer.proposing or ()) and workload.runs
+        proposed = (self.answer.proposing or {}).get(workload.name) if self.answer else None
+        proposes = proposed is not None and proposed.cpu_limit is not None and workload.runs
         return proposes or CPU_LIMIT in self.instant_limits(workload)
 
     def limit_status(self, workload: Workload, name: str) -> LimitStatus | None:

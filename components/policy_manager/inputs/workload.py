@@ -118,8 +118,6 @@ class Workload:
     """Since when it has used more memory than it was created with, or None if it uses less."""
     outgrown_mib: int | None = None
     """The memory limit that it was created with, if its steady usage is above that."""
-    fills_memory_at: float | None = None
-    """When its usage was last about to reach a memory limit that only an action can raise, if that was recent."""
 
     # These come from performance events and from the statuses of actions.
     event: PerfEvent | None = None

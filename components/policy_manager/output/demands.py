@@ -10,6 +10,7 @@ from typing import Final
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.output.messages import joined
 from components.policy_manager.output.shortages import why_no_room
@@ -100,7 +101,8 @@ def demand_of(node: Node, plan: WorkloadPlan, before: WorkloadDemand | None) -> 
     course = course_of(facts, plan.workload.outgrown_mib)
     attention = _attention(plan, course.leak)
     mode_cap = _mode_cap(facts)
-    if not (changed or attention or course.rising or mode_cap or _is_worth_publishing(plan)):
+    is_raising = _awaited_memory(plan.workload)
+    if not (changed or is_raising or attention or course.rising or mode_cap or _is_worth_publishing(plan)):
         return None
     extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
     borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0  # the CPU that a background job borrows is not extra
@@ -176,9 +178,17 @@ def _unmet(plan: WorkloadPlan, wanted: dict[str, int]) -> dict[str, int]:
         # A need for which no action was tried yet may be met without freeing that capacity.
         is_tried = name in plan.asks or name in workload.refusals or workload.raises(name) or not facts.need(name)
         target = max(wanted[name] if is_tried else 0, permit.resting_target(workload, facts, name) or 0)
+        if name == MEMORY_LIMIT:
+            target = max(target, _awaited_memory(workload))
         if KINDS[name].exceeds(target, facts.limits[name]):
             unmet[name] = target
     return unmet
+
+
+def _awaited_memory(workload: Workload) -> int:
+    """Return the target of a memory raise that waits for its room, or 0. No event may have asked for it."""
+    waiting = (action for action in workload.open_raises(MEMORY_LIMIT) if action.keeps_room)
+    return max((action.target.memory_limit or 0 for action in waiting), default=0)
 
 
 def _without_request(facts: Facts) -> Limits | None:

@@ -11,6 +11,7 @@ from components.policy_manager.inputs.effect import Step, limit_at_kill, reading
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
     CPU_LIMIT,
+    MEMORY_LIMIT,
     UNTIL_NEXT_RAISE,
     WEIGHT,
     Mark,
@@ -132,6 +133,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> PolicyRecor
         return record
     if not (episode.urgent or answers_event):
         return record  # the node has proposed this raise of a job, and no event waits for its verdict
+    if target.keys() == {MEMORY_LIMIT} and not (answers_event or MEMORY_LIMIT in episode.short):
+        return record  # this raise prevents a kill, so the workload's lateness says nothing about it
     return _with_step(record, action, facts.now)
 
 

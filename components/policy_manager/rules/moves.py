@@ -29,7 +29,7 @@ from components.policy_manager.rules.ranges import (
     floor,
 )
 from schemas.enums import CauseType, EventOutcome, Reason
-from schemas.limits import CPU, KINDS, ROOMS, SCALED
+from schemas.limits import CPU, KINDS, MEMORY, ROOMS, SCALED
 from schemas.messages.instant import Proposal
 from schemas.messages.labels import OwnPolicy
 from schemas.messages.scaling import Cause
@@ -184,7 +184,12 @@ def _proposed(node: Node, plan: WorkloadPlan, name: str, proposal: Proposal) -> 
     if after < limit:
         return _proposed_decrease(facts, name, proposal)
     after = min(after, ceiling(facts, name).limit)
-    if after <= limit or facts.paused is not None or name in facts.episode.given_up:
+    if after <= limit or facts.paused is not None:
+        return None
+    if name == MEMORY_LIMIT and proposal.purpose is Purpose.SHORTAGE:
+        why = f"its memory grew so fast that it could have filled {MEMORY.show(limit)} within two seconds"
+        return Move(after, Cause(type=CauseType.PERF, message=why), waits=True)
+    if name in facts.episode.given_up:
         return None
     if proposal.purpose is Purpose.LOAN:
         return Move(after, Cause(type=CauseType.LEND, message=BORROWS)) if facts.borrows else None
@@ -241,6 +246,9 @@ def _proposed_decrease(facts: Facts, name: str, proposal: Proposal) -> Move | No
         waited_s = permit.returns_after_s(facts, name)
         if not waited_s:
             return None
+        if gainer:
+            why = f"it did not use it, and a peak of {gainer} could not wait for it"
+            return Move(after, Cause(type=CauseType.RESTORE, message=why))
         state = "did not use it" if facts.record.episode else "was healthy"
         return Move(after, Cause(type=CauseType.RESTORE, message=f"it {state} for {waited_s:g} s"))
     cause = Cause(

@@ -8,7 +8,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import lending
-from components.policy_manager.rules.degradation import maximum_is_open, next_limit
+from components.policy_manager.rules.degradation import maximum_is_open
 from components.policy_manager.rules.ranges import (
     announced_limit,
     baseline_in_mode,
@@ -53,7 +53,7 @@ def bounds(
         and maximum_is_open(
             facts, throttling_is_enough=workload.throttling_is_enough, awaits_room=workload.awaits_room
         ),
-        MEMORY_LIMIT: not only_proposes and workload.watches_memory,
+        MEMORY_LIMIT: not is_left_alone and workload.watches_memory,
     }
     maxima = {}
     ranges = {}
@@ -74,7 +74,8 @@ def bounds(
         cpu_floor = ranges[CPU_LIMIT].pop("floor")
         cpu = _cpu_bounds(workload, facts, ranges[CPU_LIMIT])
     if MEMORY_LIMIT in ranges:
-        memory = _memory_bounds(facts, ranges[MEMORY_LIMIT], watcher_writes=MEMORY_LIMIT in maxima and may_write)
+        watcher_writes = MEMORY_LIMIT in maxima and may_write and not only_proposes
+        memory = _memory_bounds(facts, ranges[MEMORY_LIMIT], watcher_writes=watcher_writes)
     return InstantBounds(
         workload_id=facts.name,
         runtime_id=workload.report.runtime_id if workload.report else "",
@@ -245,14 +246,6 @@ def _memory_bounds(facts: Facts, fields: dict[str, Any], *, watcher_writes: bool
         baseline=baseline if has_more and not stays else None,
         **fields,
     )
-
-
-def next_memory_raise(facts: Facts) -> int | None:
-    """Return the limit that an event about memory would ask for, or None if it would get no raise."""
-    if MEMORY_LIMIT not in facts.limits or facts.paused is not None or facts.policy.observe:
-        return None
-    wanted = next_limit(facts, MEMORY_LIMIT)
-    return wanted if wanted > facts.limits[MEMORY_LIMIT] else None
 
 
 def protected_memory(facts: Facts) -> int:

@@ -52,7 +52,11 @@ def permitted(*, throttling_is_enough=True, by_growth=True, second=False, asks=N
     case("nothing for a hung service", None, episode=episode(gave_up=GaveUp(spins=True))),
     case("nothing during a pause", None, paused="everywhere"),
     case("nothing for an observed workload", None, policy={"observe": True}),
-    case("only CPU without instant raises", {CPU_LIMIT: 1800}, policy={"instant": False}),
+    case(
+        "both without instant raises, as proposals",
+        {CPU_LIMIT: 1800, MEMORY_LIMIT: 400},
+        policy={"instant": False},
+    ),
     case("nothing for an unwatched job", None, serves=False, by_growth=False),
 )
 def test_how_far_the_agent_may_raise(given, expected):

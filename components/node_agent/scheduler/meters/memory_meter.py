@@ -63,6 +63,8 @@ class MemoryMeter:
         """The last moment at which the usage is known to have been `used`."""
         self.needed_at = -math.inf
         """When the limit was last raised or stepped back, or the usage was too high for the next step back."""
+        self.raised_at = -math.inf
+        """When the limit was first read, or last found higher than before."""
         self.last_total = -1.0
         """The total at the last check, whether or not the usage was read then."""
         self._started_at = started_at
@@ -115,6 +117,11 @@ class MemoryMeter:
         """Whether the usage has reached a new high within `STEADY_S`."""
         return len(self._highs) > 1 and self.read_at - self._highs[-1].at < STEADY_S
 
+    @property
+    def is_rising(self) -> bool:
+        """Whether the usage has reached a new high within `HIGHEST_S`, however slowly."""
+        return len(self._highs) > 1 and self.read_at - self._highs[-1].at < HIGHEST_S
+
     def may_have_grown(self, total: float) -> bool:
         """Return whether the usage must be read, which costs ten times as much as reading this total."""
         return total != self.last_total or total > FULL_SHARE * self.limit
@@ -131,6 +138,7 @@ class MemoryMeter:
             self._highs.clear()
         elif limit > self.limit:
             self.needed_at = now
+            self.raised_at = now
         self.limit = limit
 
     def add(self, memory: Memory, limit: int, now: float) -> Growth | None:

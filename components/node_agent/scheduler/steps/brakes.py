@@ -13,8 +13,8 @@ from components.node_agent.scheduler.writes import BrakeResult
 
 
 def give_brakes(look: Look) -> None:
-    """Give a brake to each container whose memory may be raised, if its cgroup supports one."""
-    lacking = [run for run in look.state.runs.values() if run.member.memory.maximum and not run.brake]
+    """Give a brake to each container whose memory is raised instantly, if its cgroup supports one."""
+    lacking = [run for run in look.state.runs.values() if run.member.raises_memory_instantly and not run.brake]
     look.readings.require([(Source.BRAKE_IS_FIRM, run.id) for run in lacking])
     for run in lacking:
         is_firm = look.readings.brake_is_firm(run.id)
@@ -23,10 +23,10 @@ def give_brakes(look: Look) -> None:
 
 
 def release_unwanted(look: Look, earlier_runs: Mapping[str, Run]) -> None:
-    """Release the runs that have ended, or whose memory may no longer be raised."""
+    """Release the runs that have ended, or whose memory is no longer raised instantly."""
     for run in earlier_runs.values():
         goes_on = look.state.runs.get(run.id) is run
-        if run.brake and not (goes_on and run.member.memory.maximum):
+        if run.brake and not (goes_on and run.member.raises_memory_instantly):
             look.writes.append(run.brake.release(look.now))
             run.brake = None
             look.state.unsettled.pop(run.id, None)

@@ -1,5 +1,6 @@
 """Checks one container's memory. The result is a raise, a step back, or usually nothing."""
 
+import math
 from collections.abc import Sequence
 from itertools import batched
 from typing import Final
@@ -9,10 +10,11 @@ from components.node_agent.scheduler.ledger import Ledger
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.plan import MEMORY
 from components.node_agent.scheduler.readings import UnreadableError
-from components.node_agent.scheduler.rules import memory_rule, targets
+from components.node_agent.scheduler.rules import by_action, memory_rule, targets
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.steps import brakes
+from components.node_agent.scheduler.steps.by_action import prepare_for_growth
 from components.node_agent.scheduler.steps.memory_raise import raise_memory, return_margin
 from components.node_agent.scheduler.writes import Change, Evidence, SetLimit
 from schemas.limit_status import Rule
@@ -30,13 +32,16 @@ def check_memory(look: Look, run: Run) -> None:
         measuring.lose_track(look, run, MEMORY)
         return
 
-    is_starting = bool(run.member.start_limit or run.member.later_limit)
+    is_starting = run.member.raises_memory_instantly and bool(run.member.start_limit or run.member.later_limit)
     if is_starting:
         look.then(_apply_start_limit, run)
     if need:
         look.then(raise_memory, run, need, Rule.MEMORY_PEAK)
     elif is_starting or run.has_memory_raise:
         look.then(_step_back_if_unused, run)
+    may_rise = run.memory.limit < (run.member.memory.maximum or 0)
+    if may_rise and by_action.is_outgrown(run.memory, run.forecast):
+        look.then(prepare_for_growth, run)
 
 
 def _read_need(look: Look, run: Run) -> MemoryNeed | None:
@@ -49,7 +54,7 @@ def _read_need(look: Look, run: Run) -> MemoryNeed | None:
     need = None
     if run.is_outdated or meter.may_have_grown(total):
         measuring.measure_memory(look, run)
-        if meter.limit < (bounds.maximum or 0):
+        if meter.limit < (bounds.maximum or 0) and not bounds.proposes:
             need = memory_rule.need_of(meter, run.member.factor, len(look.permit.members), bounds.first_raise)
         if need is None and run.is_outdated and run.awaited and look.now < run.awaited.until:
             need = run.awaited.need  # The action that makes room for it may have ended.
@@ -126,6 +131,8 @@ def _step_back_if_unused(look: Look, run: Run) -> None:
         rule = Rule.EARLY_RETURN
         after_s = min(after_s, run.early_return.after_s(look.now))
     floor = int(run.memory_floor)
+    if bounds.proposes:
+        floor = max(floor, math.ceil(run.forecast.highest))
     meter = run.memory
     unused = run.unused[MEMORY]
     meter.needed_at -= unused.inherit(bounds, meter.limit)

@@ -9,6 +9,7 @@ from components.node_agent.scheduler.rules import room
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.steps import (
     borrowing,
+    by_action,
     cpu_waiting,
     drift,
     making_room,
@@ -76,3 +77,4 @@ def _review_all_limits(look: Look, runs: Sequence[Run]) -> None:
     for name in (MEMORY, CPU):
         look.then(making_room.make_room, name)
         look.then(drift.fill_targets, [run for run in runs if run.member.range(name).target], name)
+    look.then(by_action.return_obstacles)
