@@ -98,6 +98,8 @@ class Container:
     """Whether the kernel ended that run for lack of memory. None if that is not known."""
     ended_at: int | None = None
     """When that run ended, in UTC epoch ms. None if it is running, or if the time is not known."""
+    is_checkpointed: bool = False
+    """Whether a checkpoint has ended that run, so that it can be restored. False until it is inspected."""
     was_stopped: bool = False
     """Whether the runtime is known to have stopped that run. Only `ended` and `ended_between` set this."""
     last_memory_limit: int | None = None

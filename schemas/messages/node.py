@@ -227,6 +227,9 @@ class ContainerReport(Frozen):
         None, description="how its last run ended; while it runs, only after a crash in the last ten minutes"
     )
     oom_killed: bool | None = Field(None, description="whether the kernel ended its last run for lack of memory")
+    restored_with: Limits | None = Field(
+        None, description="set if a checkpoint has ended its last run: the limits that a restore gets"
+    )
     address: Annotated[str, Field(max_length=64)] | None = Field(
         None, description="the IP address at which its node reaches it; absent: it has none"
     )

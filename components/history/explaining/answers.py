@@ -2,6 +2,7 @@
 
 from components.history.ends import EndCause, RecordedEnd
 from components.history.explaining.causes import RECENT_KILL_MS, WorkloadFacts, coincides, is_part_of
+from components.history.explaining.checkpoints import answer_for_checkpoint, note_on_checkpoint
 from components.history.explaining.deployed import Remedy, give_heap
 from components.history.explaining.explanation import advise, describe_cause, headline, how_long, lines_of
 from components.history.explaining.peaks import describe_peak, lines_of_peak
@@ -30,6 +31,10 @@ def render(key: Key, facts: WorkloadFacts, cause: EpisodeCause, overview: Overvi
     answer = _of_cause(key, facts, cause, overview, now_ms)
     if overview is None:
         return answer
+    if too_large := answer_for_checkpoint(overview, key, facts.peak):
+        answer = too_large
+    elif note := note_on_checkpoint(overview, key):
+        answer.add_line("note", note)
     if loop := overview.measures.report_of(key).restarts:
         answer.add_line("restarts", describe_restarts(loop))
     if overview.unknown_mode:

@@ -273,6 +273,7 @@ def _new_report(container: Container, observed: Mapping[str, Any]) -> _Report:
         options=container.options,
         exit_code=container.exit_code,
         oom_killed=container.oom_killed,
+        restored_with=container.starts_with if container.is_checkpointed else None,
         address=container.address,
         labels=pullpiris(container.labels),
         group=group_of(container),

@@ -86,6 +86,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
         # Many versions miss a kill, so a flag that is not set proves nothing.
         oom_killed=(ended and _oom_killed(state)) or None,
+        is_checkpointed=ended and bool(state.get("Checkpointed")),
         labels=config.get("Labels") or {},
         program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )

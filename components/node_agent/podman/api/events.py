@@ -53,7 +53,11 @@ SIGNALS: Final = ("kill", STOP)
 """These change nothing by themselves, but explain a death that follows. Podman 4.3 omits half of the stops."""
 NETWORK_CHANGES: Final = ("connect", "disconnect")
 """These events of a network are about a container. Its others are not."""
-RELEVANT: Final = ("create", "start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED, *SIGNALS)
+STARTS: Final = ("start", "restore")
+CHECKPOINT: Final = "checkpoint"
+"""A checkpoint ends a run without a death. A restore is reported instead of a start, even if it fails."""
+_CHANGES_OF_STATE: Final = ("create", *STARTS, "died", CHECKPOINT, "remove", "rename", "pause", "unpause")
+RELEVANT: Final = (*_CHANGES_OF_STATE, LIMITS_CHANGED, *SIGNALS)
 NO_EVENTS: Final = 'Podman keeps no events (events_logger = "none"): starts are seen late, short jobs not at all'
 NO_EVENTS_REMEDY: Final = 'set events_logger = "file" under [engine] of containers.conf, and restart its service'
 
@@ -255,11 +259,12 @@ class EventWatcher:
                 self._catalog.renew_addresses(container.id)
         if action != LIMITS_CHANGED:
             self._catalog.changed(container.id)
-        if action in ("create", "start"):  # A short job may be gone before any observation.
+        # A short job may be gone before any observation, and Podman's list does not show a checkpoint.
+        if action in ("create", *STARTS, CHECKPOINT):
             with suppress(ContainerRuntimeError):
                 self._deaths.inspected(self._catalog.inspect(container.id))
         if action == "died":
             self._deaths.died(self._catalog.with_owners_labels(container), nanos / 1e9)
         if action != "create":
-            is_urgent = action in ("start", *NETWORK_CHANGES)
+            is_urgent = action in (*STARTS, *NETWORK_CHANGES)
             self._notify(ContainersChanged(limits_only=action == LIMITS_CHANGED, urgent=is_urgent))
