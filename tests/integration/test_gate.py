@@ -248,7 +248,10 @@ def test_with_raise_on_throttling_the_metric_still_exposes_a_hang(queues, late_a
     vehicle.wait(late_after_s)
     vehicle.latency["app"] = 5000
     vehicle.until(lambda: vehicle.cpu("app") >= 1000, 3)
-    vehicle.until(lambda: vehicle.cpu("app") == 200, 70)
+    vehicle.until(lambda: "overloaded or hung" in str(vehicle.plan("app").diagnoses), 70)
+    assert vehicle.cpu("app") >= 1000
+    vehicle.serve("low", load=0.6, labels=EARLY | {"priority": "0"})
+    vehicle.until(lambda: vehicle.cpu("low") > 600, 6)
 
 
 def test_a_policy_for_all_with_raise_on_throttling_makes_no_job_a_service(queues):

@@ -6,7 +6,7 @@ from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.messages.diagnosis import Bottleneck
 from schemas.messages.metrics import AppMetrics, Strain
-from schemas.messages.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
+from schemas.messages.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, RaiseVerdict
 from schemas.messages.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
 from tests.integration.marks import both_ways
@@ -101,12 +101,9 @@ def test_a_peak_whose_time_is_over_does_not_size_a_later_need(queues):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("neighbour", [False, True])
 @both_ways
-def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention(node, neighbour):
+def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention(node):
     vehicle = node()
-    if neighbour:
-        vehicle.add("sleeper", 500, needs=1)
     vehicle.latency["app"] = 5000
     vehicle.add("app", 100, needs=8000, latency_ms="300")
     vehicle.until(lambda: vehicle.cpu("app") > 1000, 5)
@@ -114,6 +111,20 @@ def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention
     vehicle.wait(70)
     assert (vehicle.cpu("app"), set(verdicts(vehicle, "app"))) == (100, {False})
     assert "likely hung" in vehicle.plan("app").attention
+
+
+@pytest.mark.thorough
+@both_ways
+def test_on_a_full_node_it_keeps_its_extra_only_until_a_lower_priority_needs_that(node):
+    vehicle = node()
+    vehicle.add("low", 500, needs=1, latency_ms="300", priority="10")
+    vehicle.latency["app"] = 5000
+    vehicle.add("app", 100, needs=8000, latency_ms="300")
+    vehicle.until(lambda: "overloaded or hung" in str(vehicle.plan("app")), 60)
+    assert {vehicle.cpu("app") for _ in vehicle.run(35)} == {1300}
+    assert {one.verdict for one in vehicle.all(PerfEffect, "app")} == {RaiseVerdict.CANNOT_TELL}
+    vehicle.need("low", 900)
+    vehicle.until(lambda: vehicle.cpu("low") >= 900, 20)
 
 
 @pytest.mark.thorough

@@ -112,6 +112,7 @@ def a_hang_whose_neighbour_needs_the_raise(start, draw):
     node = stuck(start, draw, hung, draw.choice(10, 50))
     node.run(VERDICT_S)
     had = node.limit("app")
+    assert node.stage.status("app") == 1, "it needs attention"
     node.load("other", need := round(draw.uniform(600, 500, 700)), late_below(need))
     node.run(10)
     return {"it had the raise": had == ROOM - BASELINE, "served": min(node.run(60)["other"]) >= need}
