@@ -31,10 +31,15 @@ def test_what_being_in_time_counts_for_afterwards(then, after_s, asked_s, expect
     given = GivenToEquals()
     given.gave(0)
     given.is_short(then, after_s)
-    assert (given.standing(IN_TIME, asked_s), given.has_given) == expected
+    assert (given.standing(IN_TIME, asked_s, has_only_bursts=False), given.has_given) == expected
 
 
 def test_lateness_before_it_has_given_spares_no_service():
     given = GivenToEquals()
     given.is_short(LATE, 0)
-    assert given.standing(IN_TIME, 10) is IN_TIME
+    assert given.standing(IN_TIME, 10, has_only_bursts=False) is IN_TIME
+
+
+@pytest.mark.parametrize(("permitted", "expected"), [(IN_TIME, None), (LATE, LATE)])
+def test_being_in_time_between_bursts_does_not_count(permitted, expected):
+    assert GivenToEquals().standing(permitted, 0, has_only_bursts=True) is expected

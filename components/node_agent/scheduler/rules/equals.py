@@ -4,6 +4,8 @@ A service that is in time may only poll, or it may be in time because of its rai
 
 1. If it stays in time, it has not needed that CPU. It takes nothing that its equals use, until it is late itself.
 2. If it is no longer in time soon afterwards, it has needed it. For an hour it then shares evenly with its equals.
+
+A service that has only its usual bursts does not poll, and its next burst would be late. It shares evenly too.
 """
 
 import math
@@ -41,7 +43,7 @@ class GivenToEquals:
             self._shares_evenly_until = now + SHARES_EVENLY_S
         self._given_at = None
 
-    def standing(self, permitted: Standing | None, now: float) -> Standing | None:
+    def standing(self, permitted: Standing | None, now: float, *, has_only_bursts: bool) -> Standing | None:
         """Return the standing that counts among its equals. Being in time does not, if that takes its raise."""
-        needs_raise = now < self._shares_evenly_until
+        needs_raise = has_only_bursts or now < self._shares_evenly_until
         return None if permitted is Standing.IN_TIME and needs_raise else permitted

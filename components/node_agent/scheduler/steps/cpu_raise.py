@@ -75,7 +75,8 @@ def _among_equals(look: Look, container_id: str, party: Party) -> Party:
     if run is None:
         return party
     given = run.given_to_equals
-    return party._replace(standing=given.standing(party.standing, look.now), has_given=given.has_given)
+    standing = given.standing(party.standing, look.now, has_only_bursts=run.cpu.has_usual_burst(look.now))
+    return party._replace(standing=standing, has_given=given.has_given)
 
 
 def _was_recent(times: Mapping[Rank, float], own_rank: Rank, now: float) -> bool:
