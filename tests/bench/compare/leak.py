@@ -8,6 +8,7 @@ be left with the peak at its height: once beside the others' usage, and once bes
 """
 
 import time
+from collections import deque
 from contextlib import ExitStack
 from random import Random
 from typing import NamedTuple
@@ -29,6 +30,7 @@ PEAK_MIB_PER_S = 500
 LEAK_MIB_PER_S = (40, 80)
 HEAD_START_MIB = 200
 """If the leak comes first, the peak begins when the leak has taken this much, or has been killed."""
+LAST_READINGS = 20
 
 HEALTHY = Measure("a healthy service was killed in", "runs")
 DECODER = Measure("the service with the peak was killed in", "runs")
@@ -62,8 +64,13 @@ class Left(NamedTuple):
 
 
 def _play_peak(loads, decoder, others):
-    decoder.do("grow", PEAK_MIB_PER_S, loads.peak_mib)
-    used = {one.box.name: memory_mib(one.box) for one in others}
+    # The leak may be killed at the same moment as the peak, so the last reading alone would miss its usage.
+    readings = {one: deque([memory_mib(one.box)], maxlen=LAST_READINGS) for one in others}
+    decoder.begin("grow", PEAK_MIB_PER_S, loads.peak_mib)
+    while not decoder.ending(LOOK_S):
+        for one in others:
+            readings[one].append(memory_mib(one.box))
+    used = {one.box.name: max(readings[one]) for one in others}
     for_others = NODE_MIB - max(loads.peak_mib, memory_mib(decoder.box))
     taken = sum(max(mib, CREATED_MIB[name]) for name, mib in used.items())
     return Left(for_others - sum(used.values()), for_others - taken)
