@@ -6,6 +6,7 @@ from tests.requirements import require
 from tests.vm.board import booted
 from tests.vm.columns import CHECKOUT
 from tests.vm.fleet import can_build
+from tests.vm.goals import judge
 from tests.vm.reader import do
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
@@ -43,7 +44,7 @@ class TestEachWay:
     @pytest.mark.parametrize("kind", ["huge 8", "populate 2"])
     def test_most_peaks_survive_even_if_they_can_jump_the_band(self, board, way, kind):
         found = board.play("sudden.peaks", way=way, kinds=[kind], times=5)
-        assert found["killed"][kind] <= 2, found["log"]
+        judge("the number of kills", found["killed"][kind], goal=0, bound=2, evidence=found["log"])
 
     def test_sudden_peaks_survive(self, board, way):
         found = board.play("sudden.peaks", way=way, kinds=KINDS, times=3)
