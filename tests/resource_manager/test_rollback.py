@@ -12,8 +12,9 @@ from schemas.enums import (
     Verdict,
 )
 from schemas.limits import Amount, Limits
+from schemas.messages.instant import InstantBounds, Permit, PermitRequest
 from schemas.messages.resources import ActualReply, Fence, Reconcile
-from tests.resource_manager.bench import ResourceManagerDriver, container
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 
 def fail(
@@ -150,6 +151,21 @@ def test_unlimited_is_written_as_the_nodes_total_and_counts_by_usage(bench: Reso
     assert bench.state().actual == Limits(cpu_limit=8000, memory_limit=16_384)
     assert bench.capacity().allocated == Amount(cpu=3700, memory=2348)
     assert bench.capacity().unlimited == ("cam",)
+
+
+def test_the_watcher_counts_a_real_limit_until_its_rollback_to_unlimited_is_in_force(bench) -> None:
+    nav = container("nav", 3000, 2048)
+    bench.snapshot(container("cam", None, 1024), nav)
+    fail(bench, cpu_limit=1000)
+    sent = rollback_sent(bench)
+    bench.snapshot(container("cam", 1000, 1024), nav)
+    bounds = InstantBounds(workload_id="nav", runtime_id=nav.runtime_id, most=Limits(cpu_limit=7000))
+
+    bench.deliver(PermitRequest(node=NODE, workloads=[bounds]))
+    assert bench.only(Permit).unlimited is None
+
+    bench.reconciled(sent, actual=Limits(cpu_limit=8000, memory_limit=1024))
+    assert bench.only(Permit).unlimited == {"cam": Limits(cpu_limit=8000)}
 
 
 def test_after_a_rollback_to_unlimited_an_action_counts_by_its_target_again(bench: ResourceManagerDriver) -> None:

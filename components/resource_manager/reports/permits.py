@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
-from components.capacity.arithmetic import kept_for_host, margin, usable
+from components.capacity.arithmetic import is_whole_node, kept_for_host, margin, usable
 from components.capacity.processor_sets import is_bound
 from components.resource_manager.holding import largest
 from components.resource_manager.records import WorkloadRecord
@@ -119,9 +119,8 @@ def _terms(
         name: record.borrows_above for name, record in running.items() if record.borrows_above is not None
     }
     pending_of_running = ((name, limits) for name, limits in pending.items() if name in running)
-    unlimited = {
-        name: record.in_force.only(record.unlimited) for name, record in running.items() if record.unlimited
-    }
+    whole = {name: _of_whole_node(record, capacity) for name, record in running.items() if record.unlimited}
+    unlimited = {name: limits for name, limits in whole.items() if not limits.empty}
     sets = tuple(part.model_copy(update=_ONLY_SIZE) for part in capacity.sets or () if is_bound(capacity, part))
     return Permit(
         node=node,
@@ -147,6 +146,16 @@ def _terms(
         has_real_time=any(record.real_time_cpu for record in running.values()) or None,
         sets=sets or None,
     )
+
+
+def _of_whole_node(record: WorkloadRecord, capacity: NodeCapacity) -> Limits:
+    """Return the limits in force that stand for "unlimited". A real one stays until a rollback has lifted it."""
+    names = []
+    for name, limit in record.in_force.only(record.unlimited).numbers.items():
+        kind = ROOMS[name]
+        if is_whole_node(limit, kind.room(capacity.total), kind.room(capacity.reserved)):
+            names.append(name)
+    return record.in_force.only(names)
 
 
 def _judge_workloads(
