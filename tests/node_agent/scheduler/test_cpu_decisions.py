@@ -146,12 +146,13 @@ def test_cpu(containers, node, expected):
 
 
 @pytest.mark.parametrize(
-    ("low_cpu", "expected"),
-    [(400, ["low 400 > 360"]), (300, [])],
-    ids=["a real part of its waiting", "too small to matter"],
+    ("low_cpu", "maximum", "expected"),
+    [(400, 520, ["low 400 > 360"]), (400, 900, ["low 400 > 270"]), (300, 900, [])],
+    ids=["as far as its limit lets it gain", "or its next raise", "too small to matter"],
 )
-def test_a_small_raise_gives_to_a_single_thread_that_never_sleeps_beside_others(low_cpu, expected):
-    containers = {"app": waiting(0.51, 480, cpu=520), "low": busy(low_cpu, low_cpu, LOW)}
+def test_a_small_raise_gives_to_a_single_thread_that_never_sleeps_beside_others(low_cpu, maximum, expected):
+    app = Container(cpu=520, load=480, then_waiting=0.51, terms=PROTECTED | {"most": {CPU: maximum}})
+    containers = {"app": app, "low": busy(low_cpu, low_cpu, LOW)}
     row = Row(containers, processors=1, usable_cpu=900, long_waiting_share=0.25)
     assert row.first_decision(within_s=1.5) == expected
 

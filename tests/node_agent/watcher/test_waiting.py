@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from components.node_agent.scheduler.meters.cpu_meter import CpuMeter
+from components.node_agent.scheduler.meters.cpu_meter import CpuMeter, Usage
 from components.node_agent.scheduler.meters.pressure import Pressure
 from components.node_agent.scheduler.plan import CPU, MEMORY
 from components.node_agent.scheduler.readings import CpuCounters
@@ -479,6 +479,51 @@ def test_a_backlog_that_looks_like_a_whole_processor_gets_a_quarter_at_a_time(pr
 
     moved = transfer(Party(400, 100, 50, "service", by_action=by_action), short, 1000, lower, attainable)
     assert [moved.lowered.get(key, 400) for key in lower] == kept
+
+
+@pytest.mark.parametrize(
+    ("usages", "kept"),
+    [((221, 203), [240, 220]), ((265, 203), [270, 220]), ((265, 265), [210, 250])],
+    ids=["both have slack", "one has slack", "the needs do not fit"],
+)
+def test_lower_priorities_give_their_slack_before_one_falls_below_its_usage(usages, kept):
+    short = Shortage(250, 250, 30, has_queue=True, reach=1000, demand=260, is_throttled=True, lasts=True)
+    lower = {}
+    for place, mean in enumerate(usages):
+        # Its frames fill some periods, so none of its limit counts as unused.
+        usage = Usage(mean, busiest=268, busiest_of_minute=268, has_only_bursts=False, was_throttled=False)
+        lower[str(place)] = Party(270, 200, 9, "service", usage)
+
+    def attainable(less):
+        return 790 - sum(less.get(key, 270) for key in lower)
+
+    moved = transfer(Party(250, 200, 50, "service"), short, 500, lower, attainable)
+    assert [moved.lowered.get(key, 270) for key in lower] == kept
+
+
+@pytest.mark.parametrize(("load", "late_s"), [(400, 1.0), (460, 1.15)])
+def test_a_peak_that_waits_just_below_its_new_limit_goes_on_taking_from_lower_priorities(load, late_s):
+    """Its waiting keeps it from being throttled, and its limit from gaining by a relief."""
+    node = Node(cpu=900, processors=1)
+    node.terms = {"long_waiting_share": 0.25, "usable_cpu": 900}
+    node.cpu.host_load = 0.2
+    for name in ("low", "other"):
+        serve(node, name, 50, priority=5, load=1000)
+    high = serve(node, "high", 150, priority=10, load=50)
+    node.run(3)
+
+    high.load = load
+    node.run(3)
+
+    assert high.late_s < late_s
+
+
+@pytest.mark.parametrize(("stalled_us", "is_awake"), [(70_000, True), (30_000, False)])
+def test_throttling_is_no_sleep(stalled_us, is_awake):
+    pressure = Pressure()
+    for step in range(10):
+        pressure.add(step * stalled_us, CpuCounters(step * 30_000, step * stalled_us), step / 10)
+    assert (pressure.awake_s(0.9) >= 0.5) == is_awake
 
 
 @pytest.mark.parametrize(("limit", "gives_much"), [(420, False), (900, True)], ids=["little", "much"])

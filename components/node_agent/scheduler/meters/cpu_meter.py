@@ -289,7 +289,10 @@ class CpuMeter:
         self._short_at = now
         self._suspicion = None
         usage = self._mean(min(WINDOW_S, now - self._raised_at))
-        if usage >= limit:  # Only the fresh quota of its last raise has let it run.
+        # Several threads may wait behind each other, which is no evidence.
+        waiting_share = self.pressure.share(now) if self.threads(now) == 1 else 0.0
+        # Only the fresh quota of its last raise, or its waiting for a processor, has kept it from being throttled.
+        if usage >= limit * (1 - waiting_share):
             self._note_throttled(now)
         self._reach = _reach(used_us / 1000 / max(now - suspicion.since, SUSPECT_PERIOD_S))
         if self._reach > THREAD or limit >= THREAD:

@@ -46,12 +46,13 @@ class Pressure:
         while len(self._readings) > 2 and now - self._readings[1].at >= MEAN_S:
             self._readings.popleft()
         oldest = self._readings[0]
-        running = (counters.used_us - oldest.counters.used_us) / 1e6 / max(MEAN_S, now - oldest.at)
-        if is_first or not is_full(running + self.share(now)):
+        # The kernel counts throttling as waiting too.
+        awake_us = counters.used_us - oldest.counters.used_us + (waited_us or 0) - oldest.waited_us
+        if is_first or not is_full(awake_us / 1e6 / max(MEAN_S, now - oldest.at)):
             self._slept_at = now
 
     def awake_s(self, now: float) -> float:
-        """Return for how long it has only run or waited for a processor. Throttling ends that time, like sleep."""
+        """Return for how long it has not got to sleep, but has run, or waited for a processor or a quota."""
         if now - self.read_at > VALID_S:
             return 0.0
         return self.read_at - self._slept_at

@@ -12,10 +12,10 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    both have recurring bursts, and it is no larger than those. Lenders follow, with their unused baselines.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
-   that it needs, and a quarter of their limits at a time. If that does not add a tenth to its limit, or if its
-   raise is an action, they give down to their floors. Unless its load has clearly jumped, that queue must first
-   last for half a second. A service that has got CPU in this way gives it back only when another tenth is
-   unused, or every dip in its usage would move both limits.
+   that it needs: first their slack, and then a quarter of their limits at a time. If that does not add a tenth
+   to its limit, or if its raise is an action, they give down to their floors. Unless its load has clearly jumped,
+   that queue must first last for half a second. A service that has got CPU in this way gives it back only when
+   another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time. If it
    is late by its own metric, those that are in time by theirs go on giving, down to their floors. One that is in
    time takes nothing in this way from a late equal, nor from any equal after it has given. `equals.py` says more.
@@ -24,7 +24,7 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    has not got to sleep for half a second, they also give for its raise, since they have borrowed the CPU that
    counts as free. The other lower ranks then follow if it waits long, and the processors are full even without
    the background jobs. For a single thread, they need not be the only cause of that waiting, but they give no
-   more at a time than its limit lets it gain. What they all gave comes back gradually.
+   more at a time than it can gain with its next raise. What they all gave comes back gradually.
 6. A job is raised in the same way, at a rank below the services of its priority. Those keep what their peaks and
    bursts need, and give nothing while one of them is short. After a raise of theirs, the job waits five seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
@@ -40,7 +40,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from components.capacity.steps import one_step_up
-from components.node_agent.scheduler.meters.cpu_meter import LASTS_S, THREAD, Usage
+from components.node_agent.scheduler.meters.cpu_meter import LASTS_S, SPENT_SHARE, THREAD, Usage
 from components.node_agent.scheduler.permit import WORTHWHILE_SHARE, ContainerPermit, Rank
 from components.node_agent.scheduler.plan import CPU, CpuRole
 from components.node_agent.scheduler.rules.budget import STEP, is_worth, rounded_down, rounded_up
@@ -203,6 +203,8 @@ def transfer(
         if any(neighbour.lowest for neighbour in neighbours.values()):
             stages.append(_Stage(keeping.as_lender, enough=usable, up_to=usable))
         stages.append(_Stage(keeping.as_job, enough=usable, up_to=usable))
+    if shortage.lasts:
+        stages.append(_Stage(keeping.without_slack, enough=tenth_more, up_to=for_queue))
     if shortage.lasts and taker.by_action:
         stages.append(_Stage(keeping.as_lower_rank, enough=tenth_more, up_to=for_queue))
     elif shortage.lasts:
@@ -282,6 +284,12 @@ class _Keeping:
         """Rule 3: a job of a lower rank gives its whole raise."""
         gives = neighbour.role == "job" and neighbour.gives_to(self._taker)
         return neighbour.floor if gives else neighbour.limit
+
+    def without_slack(self, neighbour: Party, _target: int) -> int:
+        """Rule 3: a lower rank gives its slack, so that nobody falls below its usage while that is enough."""
+        if neighbour.usage is None or not neighbour.gives_to(self._taker):
+            return neighbour.limit
+        return max(neighbour.floor, math.ceil(neighbour.usage.mean / SPENT_SHARE))
 
     def as_lowest_priority(self, neighbour: Party, _target: int) -> int:
         """Rule 3: the lowest priority that has a raise gives a quarter of its limit."""
@@ -409,9 +417,15 @@ def hindrance_by_others(threads: int, hindrance: float, donors_share: float) -> 
     return min(hindrance, donors_share)
 
 
-def possible_gain(threads: int, limit: float, usage: float) -> float:
-    """Return the most CPU in use that helps a service which waits. Several threads also need idle processors."""
-    return limit - usage if threads == 1 else math.inf
+def possible_gain(member: ContainerPermit, threads: int, limit: float, usage: float) -> float:
+    """Return the most CPU in use that helps a service which waits. Several threads also need idle processors.
+
+    Its next raise counts, because that can come only when it gets enough of a processor to be throttled.
+    """
+    if threads > 1:
+        return math.inf
+    after_raise = min(limit * member.factor, member.cpu.maximum or 0)
+    return max(limit, after_raise) - usage
 
 
 def above_background(service: Party) -> Party:

@@ -106,7 +106,7 @@ def relieve(look: Look, service: Run, is_guarded: bool) -> None:
     own_usage = meter.recent_usage(now, PEAK_S)
     hindrance = cpu_rule.hindrance_by_others(threads, meter.pressure.hindrance(own_usage, now), waiting_share)
     if not weight_protects and hindrance >= look.permit.long_waiting_share:
-        gain = cpu_rule.possible_gain(threads, meter.limit, own_usage)
+        gain = cpu_rule.possible_gain(service.member, threads, meter.limit, own_usage)
         look.then(_lower_if_full, service, taker, _without_background(look, usages), gain)
 
 
