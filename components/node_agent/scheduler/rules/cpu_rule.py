@@ -195,12 +195,33 @@ def transfer(
     # For a shortage that has lasted, even the smallest raise is worth a write. It is not worth an action.
     smallest = taker.limit + SMALLEST_CHANGE if has_lasted and not taker.by_action else tenth_more
     smallest = min(smallest, usable)
-    for_queue = max(tenth_more, rounded_up(CPU, math.ceil(DRAIN_FACTOR * shortage.demand)))
 
     keeping = _Keeping(taker, shortage, neighbours)
+    sources: list[_Source] = [keeping.without_unused]
+    limit = _highest_limit(smallest, offered, sources, neighbours, attainable)
+    for stage in _stages(keeping, taker, shortage, usable):
+        if limit < min(stage.enough, usable):
+            sources.append(stage.source)
+            limit = _highest_limit(smallest, min(stage.up_to, usable), sources, neighbours, attainable)
+    lowered = _lowered_for(limit, sources, neighbours, attainable) if limit else {}
+    in_time = frozenset(
+        container_id
+        for container_id, kept in lowered.items()
+        if neighbours[container_id].yields_to(taker)
+        and kept < _kept(neighbours[container_id], limit, [keeping.without_unused])
+    )
+    return Transfer(offered, smallest, lowered, in_time)
+
+
+def _stages(keeping: _Keeping, taker: Party, shortage: Shortage, usable: int) -> list[_Stage]:
+    """Return the further sources that the shortage is evidence for, in their order."""
+    tenth_more = smallest_worthwhile_limit(taker.limit)
+    for_queue = max(tenth_more, rounded_up(CPU, math.ceil(DRAIN_FACTOR * shortage.demand)))
+    has_lasted = shortage.throttled_s >= LASTS_S
+
     stages = []
     if not shortage.is_guess:
-        if any(neighbour.lowest for neighbour in neighbours.values()):
+        if keeping.has_lenders:
             stages.append(_Stage(keeping.as_lender, enough=usable, up_to=usable))
         stages.append(_Stage(keeping.as_job, enough=usable, up_to=usable))
     if shortage.lasts:
@@ -215,21 +236,7 @@ def transfer(
     if has_lasted and taker.standing is Standing.LATE:
         up_to = for_queue if taker.by_action else tenth_more
         stages.append(_Stage(keeping.as_equal_in_time, enough=tenth_more, up_to=up_to))
-
-    sources: list[_Source] = [keeping.without_unused]
-    limit = _highest_limit(smallest, offered, sources, neighbours, attainable)
-    for stage in stages:
-        if limit < min(stage.enough, usable):
-            sources.append(stage.source)
-            limit = _highest_limit(smallest, min(stage.up_to, usable), sources, neighbours, attainable)
-    lowered = _lowered_for(limit, sources, neighbours, attainable) if limit else {}
-    in_time = frozenset(
-        container_id
-        for container_id, kept in lowered.items()
-        if neighbours[container_id].yields_to(taker)
-        and kept < _kept(neighbours[container_id], limit, [keeping.without_unused])
-    )
-    return Transfer(offered, smallest, lowered, in_time)
+    return stages
 
 
 class _Stage(NamedTuple):
@@ -248,6 +255,7 @@ class _Keeping:
     def __init__(self, taker: Party, shortage: Shortage, neighbours: Mapping[str, Party]) -> None:
         self._taker = taker
         self._shortage = shortage
+        self.has_lenders = any(neighbour.lowest for neighbour in neighbours.values())
         raised_priorities = [
             neighbour.priority
             for neighbour in neighbours.values()
