@@ -40,6 +40,8 @@ class Instant:
         """Container id, limit and value of each instant change."""
         self._last_memory = {}
         """By container id, the watcher's last memory limit, and the limit from which it had set out."""
+        self.memory_runs = {}
+        """By container id, the start of the run in which the watcher last wrote a memory limit."""
 
     def base(self, truth):
         """A container's last memory limit that the watcher has not set."""
@@ -69,6 +71,7 @@ class Instant:
                 asked = {one.workload_id for one in self._system.requester.asked.values()}
                 pods.must_leave_room(kernel, truth, value, self._is_planned, asked)
             self._last_memory[truth.id] = (value, self.base(truth))
+            self.memory_runs[truth.id] = truth.started_at
         self._set(kernel, truth, name, value)
 
     def written_again(self, kernel, truth, name, value):
