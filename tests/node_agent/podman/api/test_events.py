@@ -114,6 +114,18 @@ def test_podmans_flag_proves_a_kill_that_no_agent_saw(tmp_path, state, started_a
     assert [one.likely for one in watched.runtime.oom_kills()] == [likely]
 
 
+@pytest.mark.parametrize(("action", "is_urgent"), [("checkpoint", False), ("restore", True)])
+def test_a_checkpoint_and_a_failed_restore_are_noticed_although_nothing_has_died(tmp_path, action, is_urgent):
+    podman = NewerPodman(tmp_path, "4.3.1")
+    podman.inspected = {"State": {"Status": "exited", "ExitCode": 0, "Checkpointed": True}}
+    podman.events = [{"Actor": {"ID": ID}, "Action": action, "timeNano": time.time_ns()}]
+    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
+    assert watched.until(ContainersChanged) == ContainersChanged(urgent=is_urgent)
+    assert [container.is_checkpointed for container in watched.runtime.cached()] == [True]
+    watched.stop()
+    podman.close()
+
+
 def test_a_podman_without_events_gets_its_remedy_and_new_containers_are_still_seen(own_podman, tmp_path):
     own_podman.stop_service()
     configuration = own_podman.directory / "containers.conf"
