@@ -88,6 +88,8 @@ class CpuUsage:
         """The CPU limit in the newest sample."""
         self.sampled_at = -math.inf
         """The time of the newest sample."""
+        self.raised_at = math.inf
+        """The time of the newest sample in which the limit has risen, or of the first one with a limit."""
         self.saturated_at = -math.inf
         """The time of the newest sample that showed a saturation."""
         self.saturated_since = math.inf
@@ -129,6 +131,8 @@ class CpuUsage:
         else:  # this sample was taken partly under the previous limit
             if self.limit and self.threads is None:
                 self.threads = threads.from_throttling(self.limit, sample.cpu_throttled_ms or 0, seconds)
+            if (sample.limits.cpu_limit or math.inf) > (self.limit or 0):
+                self.raised_at = now
             self.limit = sample.limits.cpu_limit
             self._under_limit.clear()
         if self.limit:

@@ -35,7 +35,9 @@ def _present_need(facts: Facts) -> int:
     since = max(facts.record.useless_until, facts.running_since + STARTUP_WORK_S)
     if facts.starting or facts.late or CPU_LIMIT in facts.episode.given_up or not facts.sampled:
         return 0
-    is_steady = facts.now - max(since, cpu.saturated_at) > tuning.MEAN_S and facts.cpu_use(tuning.MEAN_S)
+    # After a raise, the usage includes the queue. A limit that a neighbour keeps lowering hides nothing.
+    is_measured = facts.cpu_use(tuning.MEAN_S) or cpu.sampled_at - cpu.raised_at >= tuning.MEAN_S
+    is_steady = is_measured and facts.now - max(since, cpu.saturated_at) > tuning.MEAN_S
     load = cpu.use if is_steady else 0
     backlog = cpu.backlog
     if backlog and backlog.since > since and 0 <= facts.now - backlog.until < tuning.DRAIN_S:
