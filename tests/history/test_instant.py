@@ -189,7 +189,7 @@ def killed(drive, car, limit):
 @pytest.mark.parametrize(
     ("memory", "labels", "mib_s", "limit", "note", "preallocation_helps"),
     [
-        (1024, {"instant": "false"}, 1000, 64, "it had no permit for instant raises of its memory", True),
+        (1024, {"instant": "false"}, 9000, 64, "it had no permit for instant raises of its memory", True),
         (192, {}, 1000, 128, "cause the node was full: other held 64 MiB", False),
         (1024, {}, 1000, 256, "instant raises end at its maximum of 256 MiB", False),
         (1024, {}, 9000, 64, "no raise came in time, although it had a permit for up to 256 MiB", True),
@@ -243,7 +243,8 @@ def test_a_node_is_not_called_full_beside_an_unused_raise(drive, other_uses, ful
     car.need("other", memory=other_uses)
     car.wait(4)
     assert car.peak("app", 100, 200) != full
-    assert ("the node was full: other held 192 MiB" in killed(drive, car, 64)) == full
+    text = killed(drive, car, car.memory("app") if full else 64)
+    assert ("the node was full: other held 184 MiB" in text) == full
 
 
 def test_a_kill_that_is_reported_after_its_refusal_has_ended_is_not_blamed_on_fast_growth(drive):

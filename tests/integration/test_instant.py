@@ -373,9 +373,24 @@ def test_a_service_that_meets_its_own_threshold_is_left_alone():
 def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     car = Services()
     web = car.serve("web", load=0.02)
+    car.serve("other", labels=SERVICE, threshold_ms=None, load=0.02)
     car.wait(3)
     turns(car, [web], 1, load=0.4)
     peak_need = car.plan("web").peak_need
+    car.wait(25)
+    web.load, car.latency["web"] = 3.0, 5000
+    car.until(lambda: "likely hung" in str(car.plan("web")), 60)
+    car.wait(10)
+    assert car.cpu("web") <= peak_need < 900, car.history()
+    assert [one.workload_id for one in car.retained[f"node/{NODE}/permit/status"].workloads] == ["other"]
+
+
+@pytest.mark.thorough
+def test_a_hung_service_on_a_full_node_keeps_its_instant_cpu_only_until_a_neighbour_needs_it():
+    car = Services()
+    web = car.serve("web", load=0.02)
+    car.wait(3)
+    turns(car, [web], 1, load=0.4)
     other = car.serve("other", 900, labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
     car.wait(25)
     other.load = 1.5
@@ -384,10 +399,11 @@ def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     car.wait(3)
     web.load, car.latency["web"] = 3.0, 5000
     car.until(lambda: car.cpu("web") == 900, 0.6)
-    car.until(lambda: "likely hung" in str(car.plan("web")), 60)
+    car.until(lambda: "overloaded or hung" in str(car.plan("web")), 60)
     car.wait(10)
-    assert car.cpu("web") <= peak_need < 900, car.history()
-    assert [one.workload_id for one in car.retained[f"node/{NODE}/permit/status"].workloads] == ["other"]
+    assert car.cpu("web") == 900, car.history()
+    other.load = 1.4
+    car.until(lambda: car.cpu("other") >= 1400, 3)
 
 
 @pytest.mark.thorough

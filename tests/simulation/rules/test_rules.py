@@ -293,7 +293,7 @@ RULES = {
         "a guess of the threads lowers the advice below the usage",
         "sizing/run.py",
         "cpu_need",
-        "ceil(used_cpus / (1 + threads.WANTED_ERROR))",
+        "threads.from_mean(span.work / span.seconds)",
         "1",
         story="peak",
         invariant="43",
