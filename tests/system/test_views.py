@@ -27,7 +27,7 @@ def test_a_node_that_is_full_of_preallocation_is_well(own_podman):
         status = cli("status")
         assert (status.exit_code, status.stdout.splitlines()[0]) == (0, "✓ all is well"), status.stdout
         assert "CPU, 384 MiB · no CPU is preallocated for db" in status.stdout
-        assert "(PREALLOCATION)" in system.log and "RESTORE" not in system.log
+        assert "(preallocation)" in system.log and "a raise had to go back" not in system.log
 
         own_podman.command("stop", "--time", "0", "web")
         until(lambda: "stopped" in cli("status", "web").stdout, "web is shown as stopped")
