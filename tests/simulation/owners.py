@@ -93,6 +93,9 @@ class Owners:
         for name in ROOMS:
             value, desired = record.in_force.number(name), record.desired_limits.number(name)
             edited = name in truth.by_hand and old.start == record.start and value == truth.limits.number(name)
+            # Systemd can bring back an earlier instant value, which no owner has chosen.
+            change = (truth.id, name, value)
+            edited = edited and (change in self.changes or change not in self._system.monitor.instant.values)
             if edited and value != old.in_force.number(name) and desired is None:
                 self._wishes[truth.id, name] = {value}
             if desired is not None and desired != old.desired_limits.number(name) and name in truth.by_hand:
