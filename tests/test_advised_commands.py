@@ -28,7 +28,8 @@ def test_recommend_names_a_compose_file(text):
 
     heading = next(override_files(advised, nodes(advised), pytest.fail))
 
-    assert words(heading.partition(": ")[2])[:4] == ["podman-compose", "-f", f"/srv/{text}/compose.yaml", "-f"]
+    command = heading.splitlines()[-1].removeprefix("#")
+    assert words(command)[:4] == ["podman-compose", "-f", f"/srv/{text}/compose.yaml", "-f"]
 
 
 def test_an_error_says_how_to_start_podman_on_a_socket(text):
@@ -49,7 +50,7 @@ def test_certs_says_what_to_run_next(text, tmp_path):
 
     result = Configuration(file, 1).cli("certs", str(tmp_path / text))
 
-    assert words(result.stdout.rpartition("identity: ")[2]) == ["piriscale", "broker-config", str(tmp_path / text)]
+    assert words(result.stdout.splitlines()[-1]) == ["piriscale", "broker-config", str(tmp_path / text)]
 
 
 def test_doctor_says_how_to_make_a_folder(text, tmp_path, monkeypatch):
