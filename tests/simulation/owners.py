@@ -96,10 +96,7 @@ class Owners:
             # Systemd can bring back an earlier instant value, which no owner has chosen.
             change = (truth.id, name, value)
             edited = edited and (change in self.changes or change not in self._system.monitor.instant.values)
-            # systemd may bring back a value of the watcher while the report of that value is still under way.
-            change = (truth.id, name, value)
-            is_watchers = change in self._system.monitor.instant.values and change not in self.changes
-            if edited and not is_watchers and value != old.in_force.number(name) and desired is None:
+            if edited and value != old.in_force.number(name) and desired is None:
                 self._wishes[truth.id, name] = {value}
             if desired is not None and desired != old.desired_limits.number(name) and name in truth.by_hand:
                 self._manual[*record.key, name].add(desired)  # adopted drift
