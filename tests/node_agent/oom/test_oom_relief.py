@@ -39,7 +39,15 @@ def test_the_next_run_of_a_killed_job_gets_more(client, box):
         "oom-job", "sh", "-c", f"/bin/busybox sleep 2; {NEEDS_40_MIB} && exec /bin/busybox sleep 99", **how
     )
     wait_for(lambda: "1+0 records" in logs(again), "it has done its work", 60)
-    assert again.memory == 64 * 2**20
+    assert again.memory >= 64 * 2**20
+    assert raised_for_kills(client, job.name) == {64}
+
+
+def raised_for_kills(client, name):
+    """The forecast may add a raise of its own, because one large allocation looks like a steep peak."""
+    statuses = [body for body in client.heard("scaling/status") if body["workload_id"] == name]
+    for_events = [body for body in statuses if body.get("cause", {}).get("event_id") and "target" in body]
+    return {body["target"]["memory_limit"] for body in for_events if "memory_limit" in body["target"]}
 
 
 def logs(box):
@@ -54,7 +62,8 @@ def test_a_quick_crash_loop_raises_an_event_and_is_raised_only_once(client, box)
     for _ in range(3):
         client.await_message(f"metrics/{NODE}/node", since=client.mark())
     assert told(client, loop.name)["oom_kills"] >= 1
-    assert loop.memory == 64 * 2**20
+    assert loop.memory >= 64 * 2**20
+    assert raised_for_kills(client, loop.name) == {64}
 
 
 def test_a_crash_loop_that_needs_two_raises_gets_them_before_its_restarts_run_out(client, box):
