@@ -50,7 +50,7 @@ def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verifie
         expect(facts).to_contain_text("CPU 0.5 → 1")
         steps = page.locator("#timeline-steps > li")
         expect(steps.first).to_contain_text("degraded")
-        expect(steps.first).to_contain_text("> 300 ms")
+        expect(steps.first).to_contain_text("ms (threshold 300)")
         expect(page.locator("#timeline-steps")).to_contain_text("outcome reported")
         titles = page.locator("#timeline-steps .title").all_text_contents()
         order = [
