@@ -89,7 +89,7 @@ class Bursts:
         has_two_bursts = now - self._last_two_bursts[0].ended_at <= REMEMBERED_S
         return has_two_bursts and now - self._peak_at > REMEMBERED_S
 
-    def explain(self, used_in_window_us: int, now: float) -> bool:
+    def is_usual_burst(self, used_in_window_us: int, now: float) -> bool:
         """Return whether its present work is no more than one of its recurring bursts.
 
         The CPU time decides, because the same burst takes longer under a lower limit.

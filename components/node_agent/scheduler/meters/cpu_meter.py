@@ -358,7 +358,7 @@ class CpuMeter:
     def has_usual_burst(self, now: float) -> bool:
         """Return whether it has recurring bursts, and its present work is no more than one of them."""
         used_in_window_us = (self.used_us or 0) - self._used_before_window_us
-        return self._bursts.explain(used_in_window_us, now)
+        return self._bursts.is_usual_burst(used_in_window_us, now)
 
     def threads(self, now: float) -> int:
         """Return how many of its threads run or wait at the same time, now or when it was last held back."""

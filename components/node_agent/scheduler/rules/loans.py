@@ -2,7 +2,7 @@
 
 The jobs share by priority what the other containers leave idle on average, within each set of processors and on
 the node. That only keeps the node's reserve free. The lowest weight protects the services, and where that is not
-enough, rule 5 of `cpu_rule.py` lowers the jobs at once.
+enough, `waiting_rule.py` lowers the jobs at once.
 """
 
 from collections.abc import Iterable, Mapping

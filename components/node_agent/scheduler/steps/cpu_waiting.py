@@ -1,4 +1,4 @@
-"""Protects a service that waits for processors, as rule 5 of `rules/cpu_rule.py` says.
+"""Protects a service that waits for processors, as `rules/waiting_rule.py` says.
 
 The lower ranks are lowered until the processors are no longer full. Afterwards they may grow back only slowly.
 """
@@ -12,7 +12,7 @@ from components.node_agent.scheduler.ledger import Ledger
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.meters.cpu_meter import PEAK_S, THREAD, WINDOW_S
 from components.node_agent.scheduler.plan import CPU
-from components.node_agent.scheduler.rules import cpu_rule
+from components.node_agent.scheduler.rules import waiting_rule
 from components.node_agent.scheduler.rules.cpu_rule import Party
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.state import Processors, Waited
@@ -85,28 +85,28 @@ def relieve(look: Look, service: Run, is_guarded: bool) -> None:
     """
     now = look.now
     meter = service.cpu
-    waits = is_guarded and meter.pressure.share(now) >= cpu_rule.WAITING_SHARE
+    waits = is_guarded and meter.pressure.share(now) >= waiting_rule.WAITING_SHARE
     if not (waits or (meter.catches_up(now) and has_donor(look, service))):
         return
     if now - look.state.cpu.relieved_at < PEAK_S:  # The usage does not show the effect of the last relief yet.
         return
     waiting_share = _waiting_for_donors(look, service)
     threads = meter.threads(now)
-    weight_protects = cpu_rule.weight_protects(threads, meter.pressure.awake_s(now))
+    weight_protects = waiting_rule.weight_protects(threads, meter.pressure.awake_s(now))
     needs_borrowed_cpu = meter.catches_up(now) and not weight_protects
-    if waiting_share < cpu_rule.WAITING_SHARE and not needs_borrowed_cpu:
+    if waiting_share < waiting_rule.WAITING_SHARE and not needs_borrowed_cpu:
         return
 
     taker = Party.of(service.member)
     usages = _usages(look, PEAK_S, unhindered={service.id})
-    if cpu_rule.needs_idle_processor(threads, has_backlog=meter.has_backlog(now)):
-        look.then(_lower_if_full, service, cpu_rule.above_background(taker), usages, math.inf)
+    if waiting_rule.needs_idle_processor(threads, has_backlog=meter.has_backlog(now)):
+        look.then(_lower_if_full, service, waiting_rule.above_background(taker), usages, math.inf)
 
     # The other lower ranks follow only if the waiting costs the service much of its work.
     own_usage = meter.recent_usage(now, PEAK_S)
-    hindrance = cpu_rule.hindrance_by_others(threads, meter.pressure.hindrance(own_usage, now), waiting_share)
+    hindrance = waiting_rule.hindrance_by_others(threads, meter.pressure.hindrance(own_usage, now), waiting_share)
     if not weight_protects and hindrance >= look.permit.long_waiting_share:
-        gain = cpu_rule.possible_gain(service.member, threads, meter.limit, own_usage)
+        gain = waiting_rule.possible_gain(service.member, threads, meter.limit, own_usage)
         look.then(_lower_if_full, service, taker, _without_background(look, usages), gain)
 
 
@@ -141,7 +141,7 @@ def _lower_if_full(look: Look, service: Run, taker: Party, usages: _Usages, max_
     excesses = {}
     for part, load in full.items():
         cpu.full_at[taker.rank, part] = look.now
-        excesses[part] = min(max_given, -cpu_rule.room_for_lower_ranks(load.size, load.used))
+        excesses[part] = min(max_given, -waiting_rule.room_for_lower_ranks(load.size, load.used))
     look.then(_lower_donors, service, taker, usages, excesses)
 
 
@@ -160,7 +160,7 @@ def _lower_donors(
     runs_on = look.state.cpu.runs_on
     for part, excess in excesses.items():
         inside = {container_id: party for container_id, party in donors.items() if runs_on[container_id] <= part}
-        lowered = cpu_rule.relief(taker, excess, inside, usages)
+        lowered = waiting_rule.relief(taker, excess, inside, usages)
         for container_id, limit in lowered.items():
             ledger.move(Change(container_id, CPU, donors[container_id].limit, limit), Purpose.ROOM, service.id)
         if lowered:
@@ -195,8 +195,8 @@ def room_for(look: Look, run: Run) -> Room:
     if not run.member.borrows:
         usages = _without_background(look, usages)
     loads = _loads(look, usages, processors | cpu.runs_on[waiting.id]).values()
-    returned = cpu_rule.returned_share(look.now - last.at, last.threads, is_background=run.member.borrows)
-    return Room(min(cpu_rule.room_for_lower_ranks(load.size, load.used, returned) for load in loads), waiting)
+    returned = waiting_rule.returned_share(look.now - last.at, last.threads, is_background=run.member.borrows)
+    return Room(min(waiting_rule.room_for_lower_ranks(load.size, load.used, returned) for load in loads), waiting)
 
 
 # How full the processors are.
