@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from components.node_agent.scheduler.rules import cpu_rule
+from components.node_agent.scheduler.rules import waiting_rule
 from schemas.limits import Amount, Limits
 from schemas.messages.diagnosis import Bottleneck, Detail
 from schemas.messages.instant import PermitStatus
@@ -71,7 +71,7 @@ def test_a_service_that_waits_beside_a_container_without_limits_keeps_its_limit(
 def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(
     queues, monkeypatch, how, limits, labels, detail
 ):
-    monkeypatch.setattr(cpu_rule, "relief", lambda *_: {})  # or the job would be lowered
+    monkeypatch.setattr(waiting_rule, "relief", lambda *_: {})  # or the job would be lowered
     vehicle = queues(8, policy_manager={"instant": False})
     vehicle.runtime.add("job", limits, Amount(cpu=8000, memory=10), labels=labels)
     serve_nav(vehicle, 6500, how)
