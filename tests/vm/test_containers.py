@@ -157,7 +157,7 @@ def test_an_application_beside_the_quadlets_gets_more_cpu_in_the_kernel(machine:
     do(machine, BUSY)
     until_enforced(machine, 100, SLOW)
     until(machine, get(9465, ""), "piriscale")
-    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n").returncode == 0
-    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n", user="driver").returncode == 1
+    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n").exit_code == 0
+    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n", user="driver").exit_code == 1
     restarts = do(machine, "systemctl show --value --property=NRestarts --state=running 'piriscale*.service'")
     assert restarts.split() == ["0"] * (len(STARTED) - 1)
