@@ -40,8 +40,10 @@ class Instant:
         """Container id, limit and value of each instant change."""
         self._last_memory = {}
         """By container id, the watcher's last memory limit, and the limit from which it had set out."""
-        self.memory_runs = {}
-        """By container id, the start of the run in which the watcher last wrote a memory limit."""
+        self._raised_in = {}
+        """By container id and value, the start of the run in which the watcher last wrote this memory limit."""
+        self.ended_under_way = set()
+        """Container id, raise and first limit of each memory raise that a restart ended ahead of its update."""
 
     def base(self, truth):
         """A container's last memory limit that the watcher has not set."""
@@ -71,7 +73,7 @@ class Instant:
                 asked = {one.workload_id for one in self._system.requester.asked.values()}
                 pods.must_leave_room(kernel, truth, value, self._is_planned, asked)
             self._last_memory[truth.id] = (value, self.base(truth))
-            self.memory_runs[truth.id] = truth.started_at
+            self._raised_in[truth.id, value] = truth.started_at
         self._set(kernel, truth, name, value)
 
     def written_again(self, kernel, truth, name, value):
@@ -153,6 +155,16 @@ class Instant:
                 raise Violation(KEPT, f"{truth.id}: {write.order.id} writes {name} {value} over {truth.instant}")
             if overtaken and (truth.id, truth.started_at) in self._permits.reported_at:
                 self._must_fit(kernel, truth, name, value, but=write)
+        self._note_ended_raise(write)
+
+    def _note_ended_raise(self, write):
+        """Note an update that was to repeat an earlier run's raise, and keeps the new run's first limit."""
+        truth = write.truth
+        raised_to = write.order and write.order.memory_limit
+        is_of_earlier_run = self._raised_in.get((truth.id, raised_to), truth.started_at) != truth.started_at
+        first = truth.born_with.memory_limit
+        if is_of_earlier_run and write.changes.memory_limit == truth.limits.memory_limit == first:
+            self.ended_under_way.add((truth.id, raised_to, first))
 
     def told(self, write, limits):
         """The runtime has accepted these limits. It may overwrite a raise that came during its call."""

@@ -8,7 +8,7 @@ from random import Random
 
 from components.resource_manager.records import Stage
 from schemas.enums import SyncState, Verdict
-from schemas.limits import ROOMS, Amount
+from schemas.limits import ROOMS, Amount, Limits
 from schemas.messages.scaling import OURS
 from tests.simulation.world import some
 
@@ -93,9 +93,10 @@ class Owners:
         for name in ROOMS:
             value, desired = record.in_force.number(name), record.desired_limits.number(name)
             edited = name in truth.by_hand and old.start == record.start and value == truth.limits.number(name)
-            # Systemd can bring back an earlier instant value, which no owner has chosen.
-            change = (truth.id, name, value)
-            edited = edited and (change in self.changes or change not in self._system.monitor.instant.values)
+            # A late report of the watcher's own value does not show that systemd has since written it again.
+            is_late_report = (record.unrecorded or Limits()).number(name) == value
+            if is_late_report and (truth.id, name, value) not in self.changes:
+                edited = False
             if edited and value != old.in_force.number(name) and desired is None:
                 self._wishes[truth.id, name] = {value}
             if desired is not None and desired != old.desired_limits.number(name) and name in truth.by_hand:

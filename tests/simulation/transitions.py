@@ -345,11 +345,10 @@ class Transitions:
             self._fail("12 (gone is gone)", f"{key}: runs since {truth.started_at / 1000:.0f} s, taken for gone")
 
     def _met_restart(self, record: WorkloadRecord, memory: int) -> bool:
-        """Whether the update of an earlier run's raise was confirmed in a new run, and left it this limit."""
-        truth = self._system.kernels[record.node].containers_by_name.get(record.name)
-        raised_in = self._system.monitor.instant.memory_runs.get(record.runtime_id)
-        has_restarted = truth is not None and raised_in not in (None, truth.started_at)
-        return has_restarted and (record.unrecorded or Limits()).memory_limit == memory
+        """Whether the update of the desired raise was confirmed in a new run, and left it this limit."""
+        ended = (record.runtime_id, record.desired_limits.memory_limit, memory)
+        is_unrecorded = (record.unrecorded or Limits()).memory_limit == memory
+        return is_unrecorded and ended in self._system.monitor.instant.ended_under_way
 
     def _adopted_by_hand(self, key: Key, old: WorkloadRecord, new: WorkloadRecord, item: object) -> None:
         """What is adopted was given by somebody; what a restart brought back was not."""
