@@ -104,6 +104,40 @@ def test_a_correction_that_the_agent_has_failed_delays_a_release_only_while_podm
     assert (bench.state().desired is not None) is is_busy
 
 
+@pytest.fixture
+def stored(tmp_path: Path):
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3")
+    bench.info()
+    bench.snapshot(CAM, NAV)
+    yield bench
+    bench.component.close()
+
+
+@pytest.mark.parametrize("is_reported_as_busy", [False, True])
+def test_a_correction_without_the_agents_result_keeps_its_room_after_a_restart(stored, is_reported_as_busy):
+    _fail(stored, _with_a_correction(stored), Reason.NODE_UNAVAILABLE)
+    stored.reopen()
+    if is_reported_as_busy:
+        stored.snapshot(container("cam", 700, 1024, busy=True), NAV)
+
+    stored.deliver(STATE_OF_CAM)
+
+    assert stored.state().desired == Limits(cpu_limit=2500)
+    stored.snapshot(container("cam", 2500, 1024), NAV)
+    stored.deliver(STATE_OF_CAM)
+    assert stored.state().desired is None
+    assert stored.state().baselines["cpu_limit"].value == 2500
+
+
+def test_a_correction_that_was_confirmed_delays_no_release_after_a_restart(stored) -> None:
+    stored.reconciled(_with_a_correction(stored))
+    stored.reopen()
+
+    stored.deliver(STATE_OF_CAM)
+
+    assert stored.state().desired is None
+
+
 def test_a_release_does_not_wait_for_an_instant_change_that_was_never_sent(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=2500)
     bench.fails(generation=recorded.generation, reason=Reason.INVALID_TARGET)

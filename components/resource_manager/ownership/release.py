@@ -5,6 +5,8 @@ from components.resource_manager.baselines import set_by_owner
 from components.resource_manager.completion import cancel_open_work, free_reservation, release
 from components.resource_manager.records import Key, Stage, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import StatusQuery
+from schemas.enums import SyncState
 from schemas.limits import ROOMS, SCALED
 from schemas.messages.node import Deployment
 
@@ -29,7 +31,10 @@ def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
     Rows that wait for a refused rollback do not count, because they could wait for ever.
     """
     is_retried = record.key in work.live.retry_at
-    if record.reconcile is not None or (is_retried and _may_have_been_written(work, record)):
+    # A restart forgets the retries. The agent's next report of a container that is not busy takes their place.
+    awaits_report = record.busy or (StatusQuery.ALL, record.node) in work.live.requests
+    is_judged_again = is_retried or (awaits_report and record.sync_state is not SyncState.SYNCHRONIZED)
+    if record.reconcile is not None or (is_judged_again and _may_have_been_written(work, record)):
         return False
     rows = work.ledger.active_rows(record.key)
     return not rows or (is_retried and all(row.stage is Stage.ROLLING_BACK for row in rows))
