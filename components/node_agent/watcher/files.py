@@ -201,7 +201,8 @@ class SharedFiles:
     def _parse(self, text: bytes) -> State | None:
         """Return the state in a text, or None if that is empty, damaged or from an earlier boot."""
         try:
-            stored = json.loads(text)
+            # A process may have stopped between enlarging the file and writing the longer text.
+            stored = json.loads(text.rstrip(b"\0"))
             state: State | None = stored["state"] if stored["origin"] == self._origin else None
         except ValueError, KeyError, TypeError:
             return None

@@ -9,6 +9,7 @@ from components.node_agent.scheduler.plan import CPU, MEMORY
 from components.node_agent.watcher import files, pool, takeover
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.ports import LockLostError
 from tests.node_agent.watcher.node import Node, running
 
 
@@ -132,3 +133,20 @@ def test_the_agent_does_not_go_on_reading_the_file_that_a_killed_watcher_has_rep
         os.close(takeover.Takeover(str(path), original.fileno(), original.read()).copy)
     node.peak()
     assert node.unrecorded("app") == {MEMORY: 256}
+
+
+@pytest.mark.parametrize("dies", [False, True], ids=["stalls", "dies"])
+def test_the_state_stays_readable_while_the_agent_enlarges_its_file(node, monkeypatch, dies):
+    def stand_still(*arguments):
+        monkeypatch.setattr(files.os, "posix_fallocate", enlarge)
+        enlarge(*arguments)
+        if dies:
+            raise SystemExit
+        node.peak()
+
+    enlarge = os.posix_fallocate
+    assert node.grow("app", 60, 100)
+    monkeypatch.setattr(files.os, "posix_fallocate", stand_still)
+    with pytest.raises(SystemExit if dies else LockLostError), node.agent_files.locked() as state:
+        node.agent_files.save(state | {"growth": {"x" * files.STATE_BYTES: None}})
+    assert node.unrecorded("app") == {MEMORY: 128 if dies else 256}
