@@ -39,6 +39,8 @@ def words(table):
     """Without the CPU, the hours, the bars and the worst vehicle, which vary on a busy machine."""
     # There, the first sample may also come too late to show the start of a simulated container.
     table = re.sub(r"its\s+start\s+was\s+not\s+seen;", "", table)
+    # If two vehicles are the worst, the last columns move below their rows, each with its head.
+    table = re.sub(r"WORST|KILLS|\bworst\b|\bkills\b|·", "", table)
     return re.sub(r"[\d.]+ CPU|█+|\d\.\d+|vehicle-\d( \(\w+\),?)?", "", table).split()
 
 

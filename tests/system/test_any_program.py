@@ -48,7 +48,7 @@ def system(module_podman, login_port):
 @pytest.fixture
 def podman(module_podman, system):
     yield module_podman
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
 
 
 def probed(place, latency_ms=3000):

@@ -47,7 +47,7 @@ def services(podman, overcommit):
             script = COMMON.format(port=system.port, topic=f"metrics/{NODE}/app/{name}/latency_ms") + SERVICE
             programs.python(podman, name, script, cpus=0.15, memory_mib=64, labels={"piriscale.latency-ms": 50})
         yield system, Configuration(system.configuration, system.port).cli
-        podman.command("rm", "--all", "--force", "--time", "0")
+        podman.remove_containers()
 
 
 def late_samples(system, seconds):

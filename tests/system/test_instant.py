@@ -44,7 +44,7 @@ def start(module_podman, system):
         return Box(module_podman, name, made)
 
     yield start
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
 
 
 def watcher_of(system):

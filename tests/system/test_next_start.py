@@ -30,7 +30,7 @@ echo $((limit >> 20)) >>/pipes/seen
 @pytest.fixture
 def agent(module_podman, tmp_path):
     yield {"node": NODE, "podman_url": module_podman.url, "state_dir": str(tmp_path / "agent")}
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
 
 
 def start(podman, folder, name, mib, *command):

@@ -71,7 +71,7 @@ def system(module_podman, port):
 def podman(module_podman):
     yield module_podman
     module_podman.command("pod", "rm", "--all", "--force", "--time", "0")
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
 
 
 def scale(system, name, cpu, *, called=None):
@@ -190,14 +190,14 @@ def test_a_paused_container_is_neither_probed_nor_degraded(system, podman, port)
 def test_each_deployment_by_ankaios_has_the_name_the_source_and_the_room(system, podman, port):
     most = grantable_cpu(system) * 2 // 3
     for digit in "ab":
-        podman.command("rm", "--all", "--force", "--time", "0")
+        podman.remove_containers()
         name = deploy_as_ankaios(podman, digit, port)
         await_sources(system, [name])
         final = scale(system, name, most, called="nav")
         assert (final["outcome"], final["workload_id"]) == ("COMPLETED", name), final
         assert Box(podman, name, "").quota_and_period[0] == most * 100
     since = system.client.mark()
-    podman.command("rm", "--all", "--force", "--time", "0")
+    podman.remove_containers()
     deploy_as_ankaios(podman, "d", port)
     await_allocated(system, 100, since)
 

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from tests.bench.drive.load import Users
-from tests.bench.drive.run import LEAK, cpu_s
+from tests.bench.drive.run import cpu_s
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.system.bench import NODE, running
@@ -34,6 +34,14 @@ while number("memory.current", "memory/memory.usage_in_bytes") < 0.85 * limit:
 print("ready", flush=True)
 time.sleep(1000)
 """
+LEAK = """
+import time
+kept = []
+while True:
+    kept.append(b"x" * (2 << 20))
+    time.sleep(0.1)
+"""
+"""It is named a leak in the last fifth of its maximum. At 20 MiB/s, at least two samples fall into that time."""
 SPIKE = """
 import http.server, time
 while time.process_time() < 1:
@@ -54,7 +62,7 @@ def system(module_podman):
 def podman(module_podman, system):
     """An empty node."""
     yield module_podman
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
     system.await_room()
 
 

@@ -39,7 +39,7 @@ def system(module_podman):
 @pytest.fixture
 def podman(module_podman, system):
     yield module_podman
-    module_podman.command("rm", "--all", "--force", "--time", "0")
+    module_podman.remove_containers()
 
 
 def printed(system, wanted, *words, within_s=60):

@@ -186,7 +186,7 @@ class PrivatePodman:
         try:
             if (self.directory / "containers.conf").exists():
                 self.command("pod", "rm", "--all", "--force", "--time", "0")
-                self._remove_containers()
+                self.remove_containers()
         finally:
             self.stop_service()
             self._await_stragglers()
@@ -197,7 +197,7 @@ class PrivatePodman:
                 subprocess.run(["umount", "--lazy", mounted], check=False, capture_output=True)
             shutil.rmtree(self.directory, ignore_errors=True)
 
-    def _remove_containers(self) -> None:
+    def remove_containers(self) -> None:
         """Remove all containers, with retries: Podman refuses one that is just ending or restarting."""
         give_up = time.monotonic() + REMOVE_RETRY_S
         while time.monotonic() < give_up:

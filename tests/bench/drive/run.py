@@ -7,7 +7,6 @@ from itertools import product
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.counters import cpu_s as cpu_s
 from tests.bench.drive.figures import report_of
-from tests.bench.drive.play import LEAK as LEAK
 from tests.bench.drive.play import play
 from tests.bench.drive.results import Run, Setup
 from tests.bench.drive.scenarios import SCENARIOS
