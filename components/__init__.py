@@ -1,3 +1,3 @@
 """The components of the scaling chain, their common shell, the settings and the command line."""
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"

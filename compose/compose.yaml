@@ -8,7 +8,7 @@
 name: piriscale
 
 x-confined: &confined
-  image: localhost/piriscale:0.12.0
+  image: localhost/piriscale:0.13.0
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
@@ -29,7 +29,7 @@ x-piriscale: &piriscale
 
 services:
   broker:
-    image: localhost/piriscale-broker:0.12.0
+    image: localhost/piriscale-broker:0.13.0
     build:
       context: ..
       dockerfile: compose/Containerfile
@@ -49,7 +49,7 @@ services:
 
   # It has no port, and of the machine's users only root can open its socket.
   private-broker:
-    image: localhost/piriscale-broker:0.12.0
+    image: localhost/piriscale-broker:0.13.0
     command: [-c, /etc/mosquitto/private.conf]
     restart: unless-stopped
     read_only: true

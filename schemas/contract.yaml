@@ -318,7 +318,7 @@ examples:
     kind: probe, address: 'http://10.88.0.5:8080/health', metric: latency_ms, value: 180.0, at: 1780000000030}], unlisted: 0}
   component/node_agent/hpc-1:
     {v: 1, id: msg-30, ts: 1780000000030, source: node_agent/hpc-1, component: node_agent, instance: hpc-1, state: ready,
-    boot_id: 1779990000, version: 0.12.0, misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?);
+    boot_id: 1779990000, version: 0.13.0, misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?);
     known are latency_ms, fps', machine: 6b0f2c9d417e}
   control/scaling:
     {v: 1, id: msg-13, ts: 1780000000013, source: cli, paused: true, node: hpc-1}
