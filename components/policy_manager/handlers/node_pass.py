@@ -16,6 +16,7 @@ from components.policy_manager.output.messages import action_of, describe_dry_ru
 from components.policy_manager.output.shortages import no_room_reason, why_no_room
 from components.policy_manager.rules import (
     announcements,
+    conclusion,
     episodes,
     giving_up,
     leak,
@@ -25,7 +26,6 @@ from components.policy_manager.rules import (
     startup,
     starvation,
     unused,
-    verdict,
     weights,
 )
 from components.policy_manager.rules.moves import next_moves, plan_for
@@ -180,7 +180,7 @@ def _update_record(state: PolicyState, workload: Workload, work: Work) -> Facts:
             record = rule(facts)
             if record is not facts.record:
                 facts = replace(facts, record=record)
-    while concluded := verdict.conclude(facts):
+    while concluded := conclusion.conclude(facts):
         record, judged = concluded
         work.change.effects += effects_of(workload.node, facts.name, facts.record.results[0], judged, work.stamp)
         facts = replace(facts, record=record)

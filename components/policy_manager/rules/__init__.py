@@ -6,7 +6,8 @@
   adjust that range, and `permit` passes it to the node.
 - `announcements` says whether a peak that an application has announced counts.
 - `moves` turns all this into a `plan` of the limits that change now. It is the only source of actions.
-- `verdict` judges whether the raises have helped, and `giving_up` takes back those that have not.
+- `verdict` judges whether the raises have helped, and `doubts` says why that may not be known.
+- `conclusion` makes the verdict final, and `giving_up` takes back the raises that have not helped.
   `doubted_raise` keeps those that a full node has cut short.
 - `standing` tells the node whether a service is late or in time by its own metric.
 - `weights` sets the CPU weights. `background` and `starvation` say whether a background job may borrow CPU.

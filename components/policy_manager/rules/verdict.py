@@ -5,12 +5,10 @@ raises of an episode get one verdict together. They have helped if they changed 
 They are taken back only if they clearly have not. In doubt they stay. That includes a service for which the node
 has no more CPU, and `doubted_raise.py` says what becomes of its raise.
 
-An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
-raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
-Any other restart may have changed the program or emptied its queue, so the metric of two runs is not compared.
+A restart may have changed the program or emptied its queue, so the metric of two runs is not compared.
 
-`at_recovery` and `while_late` put a `Result` into the record, and `conclude` later turns it into a verdict. A
-*doubt* is a sentence that says why it cannot be told whether the raises helped. It is empty if there is no doubt.
+`at_recovery` and `while_late` put a `Result` into the record, with the doubt that `doubts.py` finds, if any.
+`conclusion.py` later turns it into a verdict.
 """
 
 import math
@@ -20,12 +18,9 @@ from typing import Final
 
 from components.policy_manager.inputs.effect import (
     MIN_CHANGE,
-    NOISE_SPAN,
-    TURNS_WITHIN_S,
     EffectReading,
     Result,
     Step,
-    rounded,
     trend_of,
     used_by,
     worst_before,
@@ -34,23 +29,19 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
     CPU_LIMIT,
     MEMORY_LIMIT,
-    UNTIL_NEXT_RAISE,
     WEIGHT,
     PolicyRecord,
     ScalingEpisode,
 )
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules import doubted_raise, giving_up
+from components.policy_manager.rules import doubted_raise, doubts, giving_up
 from components.policy_manager.rules.doubted_raise import OVERLOADED_OR_HUNG, is_doubted
 from components.policy_manager.rules.ranges import ceiling
-from components.signals.periods import CFS_PERIOD_S, PEAK_PERIODS
 from components.signals.threads import all_threads_run
 from schemas.enums import RaiseOn
-from schemas.messages.diagnosis import Bottleneck, Detail
-from schemas.messages.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
+from schemas.messages.diagnosis import Bottleneck
+from schemas.messages.performance import PerfEvent, PerfRecovered
 
-SMALL_BURST_PERIODS: Final = 3
-"""A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
 UNTRIED_S: Final = 2 * tuning.DRAIN_S
 """A service that only waits for a processor cannot try its higher limit, so its verdict is put off this long.
 
@@ -63,12 +54,6 @@ RELAPSE_S: Final = 60.0
 
 That verdict may have rested on too few samples to show how noisy the metric is.
 """
-START_KNOWN_S: Final = 1.0
-"""The time at which a run began is known only to within this many seconds."""
-STEADY_S: Final = 20.0
-"""A memory raise was needless if the usage stays steady and below the earlier limit for this long."""
-RESTARTED: Final = "it was restarted in between"
-_IF_IT_POLLS: Final = " (if it polls, it takes all that it gets: give it a cpu-max)"
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> PolicyRecord:
@@ -87,15 +72,9 @@ def at_recovery(facts: Facts, event: PerfEvent) -> PolicyRecord:
         trend=trend_of(event, indicator.metric),
         at=facts.now,
     )
-    doubt = _doubt_about_ending(event) if isinstance(event, PerfRecovered) else ""
+    doubt = doubts.about_ending(event) if isinstance(event, PerfRecovered) else ""
     better = not indicator.over or after.better_than(worst_before(steps))
     return _with_result(facts, _result(facts, steps, after, better=better, doubt=doubt))
-
-
-def _doubt_about_ending(event: PerfRecovered) -> str:
-    if event.ending and event.ending is not Ending.RECOVERED:
-        return event.ending.words
-    return "only single samples were late, and those may be outliers" if event.sporadic else ""
 
 
 def while_late(facts: Facts, previous: EffectReading | None) -> PolicyRecord:
@@ -147,7 +126,7 @@ def _judge(facts: Facts, steps: tuple[Step, ...], before: EffectReading, reading
 
     If they have not helped, the record also gives up on them.
     """
-    is_shown = not reading.is_app_metric or reading.better_than(before) or _changed_course(steps, reading)
+    is_shown = not reading.is_app_metric or reading.better_than(before) or doubts.changed_course(steps, reading)
     open_doubt = "" if is_shown else _why_it_may_have_helped(facts, steps, reading)
     better = is_shown or bool(open_doubt)
     if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
@@ -171,29 +150,17 @@ def _is_news(episode: ScalingEpisode, *, better: bool, doubt: str) -> bool:
     return not has_passed_second_trial and (not better or doubt == OVERLOADED_OR_HUNG)
 
 
-def _changed_course(steps: Sequence[Step], after: EffectReading) -> bool:
-    """Return whether the metric has begun to improve since the raises, or has stayed where they caught it.
-
-    A long mean stops getting worse once its service has enough, and improves only when the bad samples leave it.
-    A hang goes on to its time-out. If that is close by, it looks the same, so a stop counts only for `RETRY_S`.
-    """
-    first = steps[0].before
-    is_improving = (after.course or 0) > 0 and (first.course is None or after.has_better_course(first))
-    was_caught = after.has_better_course(first) and after.same(first) and after.at - first.at < tuning.RETRY_S
-    return is_improving or was_caught
-
-
 def _why_it_may_have_helped(facts: Facts, steps: Sequence[Step], after: EffectReading) -> str:
     """Return why the raises may have helped although the metric is no better, or an empty text."""
     first = steps[0]
     episode = facts.episode
     compared_with = episode.judged.after if episode.judged and not episode.steps else first.before
-    if _is_of_earlier_run(facts, compared_with):
-        return RESTARTED
+    if doubts.is_of_earlier_run(facts, compared_with):
+        return doubts.RESTARTED
     has_stopped = (after.course or 0) >= MIN_CHANGE * (first.before.course or 0)  # as at a time-out
     if after.has_better_course(first.before) and (episode.second_trial or not has_stopped):
         return "it only gets worse more slowly"
-    is_used = _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, math.inf)
+    is_used = peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, math.inf)
     has_enough = is_used and not giving_up.takes_all(facts, after)
     is_no_worse = after.same(first.before) or after.has_better_course(first.before)
     if has_enough and is_no_worse:
@@ -201,7 +168,7 @@ def _why_it_may_have_helped(facts: Facts, steps: Sequence[Step], after: EffectRe
     return OVERLOADED_OR_HUNG if doubted_raise.lacks_room(facts, after) else ""
 
 
-def _peak_cpu(facts: Facts, first: Step, after: EffectReading) -> int:
+def peak_cpu(facts: Facts, first: Step, after: EffectReading) -> int:
     """Return the highest CPU usage since the first raise."""
     return max(after.used.cpu, facts.usage.cpu.peak_uses.since(first.at) or 0)
 
@@ -275,38 +242,21 @@ def _after_relapse(facts: Facts) -> PolicyRecord:
     reading = facts.episode.reading
     if last is None or reading is None or reading.trend is None or reading.metric != last.after.metric:
         return record
-    if facts.now - last.after.at > RELAPSE_S or _is_of_earlier_run(facts, last.after):
+    if facts.now - last.after.at > RELAPSE_S or doubts.is_of_earlier_run(facts, last.after):
         return replace(record, last_help=None)
     if not reading.trend.crosses_by_chance:
         return record
     noisier = replace(last.after, trend=reading.trend)
-    doubt = _within_noise(last.steps, noisier) or _as_good_before(noisier, last.after.trend)
+    doubt = doubts.within_noise(last.steps, noisier) or doubts.as_good_before(noisier, last.after.trend)
     if doubt:
         return replace(record, last_help=None, results=_queued(record, replace(last, doubt=doubt)))
     return record
 
 
-def _within_noise(steps: Sequence[Step], after: EffectReading) -> str:
-    """Return a doubt if the gain is no larger than the metric's noise."""
-    if after.trend is None or after.beyond_noise(worst_before(steps).value):
-        return ""
-    return f"a change of up to {rounded(NOISE_SPAN * after.trend.noise)} is within its noise"
-
-
-def _as_good_before(after: EffectReading, trend: Trend | None) -> str:
-    """Return a doubt if the metric is no better than it once was at the earlier limit."""
-    if trend is None or trend.before_at_limit is None:
-        return ""
-    is_better = after.better_than(replace(after, value=trend.before_at_limit))
-    return "" if is_better else f"it was as good at its earlier limit, so that may be noise{_IF_IT_POLLS}"
-
-
 def _result(facts: Facts, steps: tuple[Step, ...], after: EffectReading, *, better: bool, doubt: str) -> Result:
     """Build the result of some raises. Unless there is a `doubt` already, a better metric is checked for one."""
     if better and not doubt:
-        doubt = (
-            _doubt(facts, steps, after) or _barely_used(facts, steps, after) or _still_waited(facts, steps, after)
-        )
+        doubt = doubts.about_gain(facts, steps, after)
     episode = facts.episode
     steps = _with_instant_raises(facts, steps)
     killed_at_mib = facts.record.killed_at_mib
@@ -321,14 +271,10 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: EffectReading, *, bett
         steps=steps,
         after=after,
         better=better,
-        doubt=RESTARTED if is_compared and _is_of_earlier_run(facts, steps[0].before) else doubt,
+        doubt=doubts.RESTARTED if is_compared and doubts.is_of_earlier_run(facts, steps[0].before) else doubt,
         peak_need=episode.peak_need,
         killed_at_mib=killed_at_mib,
     )
-
-
-def _is_of_earlier_run(facts: Facts, reading: EffectReading) -> bool:
-    return reading.at + START_KNOWN_S < facts.running_since < facts.now
 
 
 def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, ...]:
@@ -340,56 +286,6 @@ def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, .
         else step
         for step in steps
     )
-
-
-def _doubt(facts: Facts, steps: Sequence[Step], after: EffectReading) -> str:
-    """Return a doubt if the last reading does not prove that the raises helped."""
-    if after.from_kernel and not after.better_than(worst_before(steps)):
-        return "it is held back no less than before"  # its load may have grown, so the raises stay
-    if (trend := after.trend) is None:
-        return ""
-    if not after.in_time and _changed_course(steps, after):
-        # The first samples of a noisy level can look like a slope, which then seems to have ended.
-        return _within_noise(steps, after) if trend.noise and not after.course else ""
-    if doubt := _within_noise(steps, after):
-        may_poll = trend.before_at_limit is not None
-        return doubt + _IF_IT_POLLS if may_poll else doubt
-    if any(MEMORY_LIMIT in step.target for step in steps):  # a cache fills slowly, so a late gain is no doubt
-        return ""
-    if doubt := _as_good_before(after, trend):
-        return doubt
-    delay_s = after.at - trend.improving_s - steps[-1].at
-    return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
-
-
-def _still_waited(facts: Facts, steps: Sequence[Step], after: EffectReading) -> str:
-    """Return a doubt if a service waited for a processor even after the raises.
-
-    The kernel's figure also improves if waiting merely replaces throttling, and when the peak ends.
-    """
-    episode = facts.episode
-    if after.from_kernel and WEIGHT in episode.short and episode.last_event_at > steps[-1].at:
-        return "it still waited for a processor after the last raise"
-    is_behind_job = any(diagnosis.detail == Detail.BORROWING_JOB for diagnosis in episode.diagnoses)
-    only_weight = all(step.target.keys() == {WEIGHT} for step in steps)
-    if is_behind_job and only_weight:
-        return "it waited for a background job, which had the lowest weight already"
-    return ""
-
-
-def _barely_used(facts: Facts, steps: Sequence[Step], after: EffectReading) -> str:
-    """Return a doubt if the latency improved by more than the earlier CPU limit can explain.
-
-    If each burst fitted into three periods of the earlier limit, that limit cost at most 300 ms. A latency that
-    dropped from 2000 ms to 50 ms then had another cause.
-    """
-    if after.metric != "latency_ms" or any(step.came_from.keys() != {CPU_LIMIT} for step in steps):
-        return ""
-    limit = steps[0].came_from[CPU_LIMIT]
-    peak = facts.usage.cpu.peak_uses.since(steps[0].at)
-    fits = peak is not None and after.used.cpu <= limit and peak * PEAK_PERIODS <= limit * SMALL_BURST_PERIODS
-    gain_s = (worst_before(steps).value - after.value) / 1000
-    return "it barely used the raise" if fits and gain_s > SMALL_BURST_PERIODS * CFS_PERIOD_S else ""
 
 
 def _files_never_fit(facts: Facts, steps: Sequence[Step]) -> bool:
@@ -438,68 +334,3 @@ def _with_result(facts: Facts, result: Result) -> PolicyRecord:
 def _queued(record: PolicyRecord, result: Result) -> tuple[Result, ...]:
     """Add a result to the queue. Results after a kill stay last, so that they can wait without delaying others."""
     return tuple(sorted((*record.results, result), key=lambda queued: bool(queued.killed_at_mib)))
-
-
-def conclude(facts: Facts) -> tuple[PolicyRecord, RaiseVerdict] | None:
-    """Remove the oldest result from the record, and return the record and the verdict, or None if none is due."""
-    record = facts.record
-    if not record.results:
-        return None
-    result = record.results[0]
-    needed = _was_needed(facts, record.results[0])
-    returned = _peak_returned(facts, result) if result.killed_at_mib else needed
-    # A result waits for more evidence only until another result of its kind is queued behind it.
-    overtaken = any(bool(later.killed_at_mib) == bool(result.killed_at_mib) for later in record.results[1:])
-    if returned is None and not overtaken:
-        return None
-    if result.better and needed is False and result.doubt != RESTARTED:
-        verdict = RaiseVerdict.NEEDLESS
-    elif result.doubt:
-        verdict = RaiseVerdict.CANNOT_TELL
-    else:
-        verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
-    may_poll = result.after.trend is not None and result.after.trend.before_at_limit is not None
-    if (verdict.in_vain or (may_poll and result.doubt)) and CPU_LIMIT in result.came_from:
-        # After the episode, the workload keeps the useless raise as spare. Using that spare is no peak either.
-        keeps_raise = record.episode is None and not result.peak_need
-        record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
-    if result.killed_at_mib:
-        verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
-        return replace(record, results=record.results[1:]), verdict
-    last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
-    return replace(record, results=record.results[1:], last_help=last_help), verdict
-
-
-def _peak_returned(facts: Facts, result: Result) -> bool | None:
-    """Return whether the usage has passed the limit of the OOM kill, or None if it still may."""
-    raised_to = max(step.target.get(MEMORY_LIMIT, 0) for step in result.steps)
-    if raised_to <= result.killed_at_mib:
-        return False
-    if (facts.usage.memory.since(result.steps[0].at) or 0) > result.killed_at_mib:
-        return True
-    memory = facts.record.marks.get(MEMORY_LIMIT)
-    return None if memory is not None and memory.limit >= raised_to else False
-
-
-def _was_needed(facts: Facts, result: Result) -> bool | None:
-    """Return whether the limits before the raises were really too low, or None if the memory usage may still grow.
-
-    A metric can recover by itself, for example when old samples leave its window. The raise was needless then.
-    """
-    first = result.steps[0]
-    names = result.came_from.keys()
-    used = _peak_cpu(facts, first, result.after)
-    if CPU_LIMIT in names and (first.before.throttled or used > result.came_from[CPU_LIMIT]):
-        return True
-    if MEMORY_LIMIT not in names or MEMORY_LIMIT not in facts.limits:
-        return names != {CPU_LIMIT}
-    earlier = result.came_from[MEMORY_LIMIT]
-    peak = max(facts.usage.memory.since(first.before.at) or 0, facts.usage.cache_need)
-    if not first.before.is_usage or facts.high_memory_is_short or max(peak, _safe_memory(facts)) > earlier:
-        return True
-    is_steady = facts.now - max(facts.usage.grew_at, first.at) >= STEADY_S and not facts.memory_floor.rising
-    return False if is_steady else None
-
-
-def _safe_memory(facts: Facts) -> int:
-    return facts.memory_for_peak(facts.baseline(MEMORY_LIMIT)) or 0

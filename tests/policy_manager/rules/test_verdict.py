@@ -4,9 +4,10 @@ from dataclasses import replace
 
 from components.policy_manager.inputs.effect import Result
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT
+from components.policy_manager.rules.conclusion import conclude
 from components.policy_manager.rules.doubted_raise import OVERLOADED_OR_HUNG
 from components.policy_manager.rules.ranges import cap
-from components.policy_manager.rules.verdict import at_recovery, conclude, while_late
+from components.policy_manager.rules.verdict import at_recovery, while_late
 from schemas.enums import CauseType
 from schemas.messages.diagnosis import Bottleneck, Diagnosis
 from schemas.messages.performance import Ending, RaiseVerdict
