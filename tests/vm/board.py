@@ -53,7 +53,12 @@ class Board(CountingMachine):
     def set_up(self):
         """Start piriscale with the commands of the manual."""
         _build, _install, *start = blocks("components/docs/deployment.md", "On Debian 12 or 13")[0].splitlines()
-        do(self, "\n".join(["tar -C / -c ./bin/busybox | podman import - localhost/busybox", *start]))
+        self.import_image()
+        do(self, "\n".join(start))
+
+    def import_image(self):
+        """Make the image `localhost/busybox`."""
+        do(self, "tar -C / -c ./bin/busybox | podman import - localhost/busybox")
 
     def cut_power(self):
         """Reset the processor, so that whatever was not yet on the disk is lost."""

@@ -1,4 +1,7 @@
-"""The package of the last release runs on a board, and apt upgrades it to the package of this checkout."""
+"""The package of the last release runs on a board, and apt upgrades it to the package of this checkout.
+
+It runs once as the package's own units, and once as `piriscale up`.
+"""
 
 import json
 import subprocess
@@ -28,6 +31,17 @@ Exec=busybox sleep 1000000
 WantedBy=multi-user.target
 """
 PIRISCALE = "piriscale -c /etc/piriscale/piriscale.toml"
+UP_UNIT = f"""
+[Unit]
+After=podman.socket
+[Service]
+User=root
+ExecStart=/usr/bin/{PIRISCALE} up
+KillMode=mixed
+[Install]
+WantedBy=multi-user.target
+"""
+UNITS = {"units": ("piriscale-agent", "piriscale-control"), "up": ("piriscale-bench",)}
 UNTIL_IT_IS_KNOWN = (
     f"for _ in $(seq 60); do {PIRISCALE} status --json | grep -q navigation && break; sleep 2; done"
 )
@@ -38,16 +52,36 @@ IN_KERNEL = "podman exec navigation busybox cat /sys/fs/cgroup/cpu.max /sys/fs/c
 
 
 @pytest.fixture(scope="module")
-def board(tmp_path_factory):
+def last_package(tmp_path_factory):
     require(can_build() is None, can_build() or "")
     source = tmp_path_factory.mktemp("last-release")
     archive = subprocess.check_output(["git", "archive", LAST_RELEASE], cwd=checkout.ROOT)
     subprocess.run(["tar", "--extract"], cwd=source, input=archive, check=True)
     subprocess.run(["compose/deb"], cwd=source, check=True)
     (package,) = source.glob("*.deb")
-    with Board(tmp_path_factory.mktemp("board"), package=package) as running:
-        running.set_up()
+    return package
+
+
+@pytest.fixture(scope="module", params=UNITS)
+def way(request):
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory, last_package, way):
+    with Board(tmp_path_factory.mktemp("board"), package=last_package) as running:
+        if way == "units":
+            running.set_up()
+        else:
+            set_up_bench(running)
         yield running
+
+
+def set_up_bench(board):
+    """Let a unit of the owner's run `piriscale up`, which starts its own brokers."""
+    board.import_image()
+    board.check("install", "-m644", "/dev/stdin", "/etc/systemd/system/piriscale-bench.service", stdin=UP_UNIT)
+    do(board, "systemctl disable --now mosquitto; systemctl enable --now podman.socket piriscale-bench")
 
 
 def ask(board, command):
@@ -88,10 +122,12 @@ def test_the_last_release_has_scaled(before):
     assert before["advised"] == ["navigation"]
 
 
-def test_all_is_there_after_the_upgrade_and_runs_on_its_own_python(board, before):
+def test_all_is_there_after_the_upgrade_and_runs_on_its_own_python(board, before, way):
     do(board, f"apt-get -q -y install {CHECKOUT}/piriscale_*.deb; apt-get -q -y autoremove")
+    if way == "up":
+        do(board, "systemctl restart piriscale-bench")
     assert kept(board) == before
-    for unit in ("piriscale-agent", "piriscale-control"):
+    for unit in UNITS[way]:
         program = do(board, f"readlink /proc/$(systemctl show --value --property=MainPID {unit})/exe")
         assert program == "/usr/lib/piriscale/bin/python3.15\n"
     assert do(board, "ls /usr/lib/piriscale").split() == ["bin", "lib", "share", "ssl"]
