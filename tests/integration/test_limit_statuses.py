@@ -1,6 +1,7 @@
 """What the node has decided reaches the plans, the admission and `why` through its status."""
 
 from components.history.explaining.present import notes_on_limits
+from schemas.limit_status import Condition
 from schemas.messages.instant import NodeLimits
 from tests.integration.status import overview_of
 from tests.integration.test_instant import SmallNode
@@ -29,6 +30,19 @@ def test_why_and_the_plan_repeat_what_the_agent_says():
     assert why_says(car, "app") == ["its memory limit is steady; 96 MiB would be safe now"]
     assert car.plan("app").reclaimable_memory == 256 - 96
     assert why_says(car, "calm") == []
+
+
+def test_why_has_no_line_for_a_steady_limit_whose_raise_is_in_use():
+    """The agent lists such a limit, because a manual action could take its raise."""
+    car = after_a_peak()
+    car.need("app", memory=80)
+    car.wait(5)
+    overview = overview_of(car)
+    stated = overview.limits[NODE]
+    in_use = [status.model_copy(update={"lowest_safe": status.in_force}) for status in stated.limits]
+    assert [status.condition for status in in_use] == [Condition.STEADY]
+    overview.limits[NODE] = stated.model_copy(update={"limits": in_use})
+    assert [label for label, _ in notes_on_limits(overview, (NODE, "app"))] == []
 
 
 def test_a_node_at_rest_publishes_no_status_although_it_keeps_a_raise():

@@ -76,6 +76,14 @@ def test_a_throttled_background_job_that_cannot_borrow_has_a_note_with_the_reaso
     assert note.text.endswith("background job that is throttled, and borrows no CPU: xz left it almost no CPU")
 
 
+@pytest.mark.parametrize(
+    ("not_borrowing", "word"), [("xz left it almost no CPU", "background"), (None, "watched")]
+)
+def test_a_background_job_is_called_so_also_while_it_cannot_borrow(not_borrowing, word):
+    overview = seen(WorkloadHealth(**about(), watched_by="use"), demand(not_borrowing=not_borrowing))
+    assert workload_row(overview, WEB, NOW_MS).plain_state == word
+
+
 @pytest.mark.parametrize(("at", "age"), [(NOW_MS - 42_000, "for 42 s"), (None, "yet")])
 def test_a_source_without_new_values_is_named_with_the_age_of_its_last(at, age):
     source = SourceStatus(workload_id="web", kind="prometheus", address=":9113", metric="latency_ms", at=at)

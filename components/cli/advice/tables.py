@@ -72,15 +72,15 @@ def describe_maxima(advice: Recommendation) -> str:
 
 
 def _balance(counted: Sequence[Recommendation], lack: str) -> str:
-    """Say what the node would gain or lack with these limits."""
+    """Say how the sum of these limits differs from the present one, and what the node lacks for it."""
     changes = []
     for name, kind in ROOMS.items():
         pairs = [(advice.current.number(name), advice.recommended.number(name)) for advice in counted]
         if gain := sum(now - then for now, then in pairs if now and then):
-            changes.append(f"gain {kind.words(gain)}" if gain > 0 else f"give {kind.words(-gain)} more")
+            changes.append(f"{kind.words(gain)} less" if gain > 0 else f"{kind.words(-gain)} more")
     unlimited = sum(any(advice.current.number(name) is None for name in ROOMS) for advice in counted)
     return listed(
-        f"the node would {' and '.join(changes) or 'gain nothing'}",
-        f"it lacks {lack} for that" if lack else "",
+        f"that is {' and '.join(changes)} than now" if changes else "that is as much as now",
+        f"the node lacks {lack} for it" if lack else "",
         f"limits that {unlimited} of them do not have yet are not compared" if unlimited else "",
     )

@@ -34,7 +34,9 @@ def play(stage: Stage, neighbour: str, ports: Mapping[str, int]) -> list[dict[st
                 published.append(latency_ms)
 
     stage.follow = follow
-    say(screen, f"• a manual action asks for the baseline of {neighbour}")
+    say(
+        screen, f"• to make room for two more services, {neighbour} is set back to {CPU.words(CREATED_MILLICORES)}"
+    )
     stage.starve(neighbour)
     for name, peak in DUET.items():
         say(screen, f"• {name} began with {CPU.words(CREATED_MILLICORES)}, labelled {' and '.join(peak.labels)}")

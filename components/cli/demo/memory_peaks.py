@@ -58,7 +58,7 @@ class MemoryPeaks:
         )
         say(f"• each needs {twins.peak_mib} MiB in its peak, and the node has {FREE_MIB} MiB free")
         if self._stage.expect(self._why_not_permitted):
-            say("• the chain has granted the agent a permit to move both limits by itself")
+            say("• piriscale's agent on this node may now move both limits by itself, at the moment of need")
         for name in twins.services:
             self._peak(name, podman)
         turns = [self._fate(name, survived=exit_code(podman, name) is None) for name in twins.services]

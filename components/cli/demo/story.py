@@ -93,7 +93,7 @@ def demo(
 
 
 def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simulated: bool) -> dict[str, Any]:
-    what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.1 CPU"
+    what = "SIMULATED: only piriscale is real" if simulated else "two containers, each with 0.1 CPU"
     say(screen, f"• starting the application and a background job ({what})")
     file = folder / "piriscale.toml"
     port = free_port()
@@ -115,6 +115,7 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         stage = Stage(screen, folder, system, lambda: cleanup.enter_context(Session(broker, topics)))
         cpu_peaks = CpuPeaks(stage, application)
         stage.await_start("the application", cpu_peaks.check_ready)
+        say(screen, "• each line with a time is a message between those components, with its MQTT topic")
         say(screen, f"• {job} is background work; the node has {CPU.words(CAPACITY)}")
         with stage.scene("the background job"):
             if simulated:

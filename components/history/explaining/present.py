@@ -107,7 +107,8 @@ def _raised_limits(demand: WorkloadDemand) -> Limits:
 
 def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     """Return what the agent says of a container's limits, what it has on request, and what no raise can cure."""
-    lines = [("agent", describe_limit_status(status)) for status in overview.limit_statuses_of(key)]
+    decisions = map(describe_limit_status, overview.limit_statuses_of(key))
+    lines = [("agent", decision) for decision in decisions if decision]
     if request := describe_floors(overview.workloads.get(key)):
         lines.append(("request", request))
     if announcement := describe_announcement(overview.demands.get(key)):

@@ -331,6 +331,8 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
         return "background"
     if health is not None and health.starving:
         return "held back"
+    if overview.is_background(key) and not overview.is_service(key):
+        return "background"  # it may not borrow at present
     if overview.is_service(key) and overview.instances(Role.MONITORING_SERVER):
         has_misses = health and any(watched.misses or watched.missed_percent for watched in health.watched)
         return "may be late" if has_misses else "in time"

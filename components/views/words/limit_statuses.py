@@ -34,10 +34,15 @@ _RULES: Final = {
 
 
 def describe_limit_status(status: LimitStatus) -> str:
-    """Return a text such as "its memory limit is steady; 96 MiB would be safe now"."""
+    """Return a text such as "its memory limit is steady; 96 MiB would be safe now".
+
+    The text is empty for a steady limit without an unused raise, because there is nothing to tell.
+    """
+    has_unused_raise = status.lowest_safe < status.in_force
+    if status.condition is Condition.STEADY and not has_unused_raise:
+        return ""
     kind = KINDS[status.limit]
     decided = f"its {kind.noun} limit {_CONDITIONS[status.condition]}"
     if status.rule:
         decided += f" {_RULES[status.rule]}"
-    has_unused_raise = status.lowest_safe < status.in_force
     return listed(decided, f"{kind.words(status.lowest_safe)} would be safe now" if has_unused_raise else "")

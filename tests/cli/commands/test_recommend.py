@@ -55,7 +55,7 @@ def test_the_table_has_a_row_for_each_and_what_the_node_would_gain_or_lack(advis
     *_, gone, nav, last = (" ".join(line.split()) for line in table.splitlines())
     assert nav == r"hpc-1 nav 0.5 CPU, 512 MiB 1.25 CPU, 96 MiB 2 h =why\nnot"
     assert gone.endswith("not running")
-    assert last.endswith("the node would give 3 CPU more and gain 1.6 GiB; it lacks 1 CPU for that")
+    assert last.endswith("that is 3 CPU more and 1.6 GiB less than now; the node lacks 1 CPU for it")
 
 
 def test_json_and_csv_say_that_the_advice_does_not_fit(advised):
