@@ -50,6 +50,16 @@ def test_a_donor_that_has_given_its_margin_grows_again_and_is_not_killed_instead
     assert node.grow(donor, 142, 200)
 
 
+@pytest.mark.parametrize(("earlier", "keeps"), [(130, 134), (135, 139), (139, 142), (200, 134)])
+def test_a_donor_keeps_the_part_of_its_margin_that_its_usage_comes_back_to(earlier, keeps):
+    node = full_node(donor=130)
+    for used in (earlier, 130):
+        node.cgroups["donor"].used = used
+        node.run(0.3)
+    assert not node.grow("app", 300, 20)
+    assert node.limits(MEMORY)["donor"] == keeps
+
+
 def test_donors_get_their_margins_back_when_the_peak_has_ended():
     node = nearly_full_node()
     node.watcher.take_refusals()

@@ -28,6 +28,8 @@ GROWN_MIB: Final = 4
 """Usage has grown when it exceeds an earlier level by that share of the limit, or by this amount."""
 LEAST_GROWN_MIB: Final = 1
 """Close to the limit, half of the room above that level suffices, but no less than this amount."""
+SWING_MIB: Final = 12
+"""Usage that falls by no more than this is likely to come back, like a buffer that each request takes."""
 STEPS_MAX: Final = 16
 HIGHEST_S: Final = 5.0
 """The highest usage is remembered for this long. Usage that drops and returns to it cannot outgrow the limit."""
@@ -70,6 +72,8 @@ class MemoryMeter:
         self._started_at = started_at
         self._lowest = math.inf
         """The lowest usage since the limit last decreased."""
+        self._top = 0.0
+        """The highest usage since it last fell by more than `SWING_MIB`."""
         self._rates: deque[_Rate] = deque()
         """The recent readings that showed any growth."""
         self._steps: deque[_Level] = deque(maxlen=STEPS_MAX)
@@ -105,6 +109,11 @@ class MemoryMeter:
             return self.rate
         median = sorted(rates)[(len(rates) - 1) // 2]
         return min(self.rate, median)
+
+    @property
+    def swing(self) -> float:
+        """How far the usage is below a level that it is likely to come back to."""
+        return max(0.0, self._top - self.used)
 
     @property
     def has_grown(self) -> bool:
@@ -155,6 +164,8 @@ class MemoryMeter:
         self.unwritten = memory.unwritten
         self.read_at = now
         self._lowest = min(self._lowest, used)
+        if not 0 <= self._top - used <= SWING_MIB:
+            self._top = used
         while self._rates and now - self._rates[0].at > RECENT_S:
             self._rates.popleft()
         if used > before.used:

@@ -11,7 +11,8 @@
    They also give when the limits and the floors exceed the node, as after the start of a new container.
 4. A need that is about to kill outranks the margins of the same and lower ranks. That is so if the container is
    still within 40 ms or 4 MiB of its limit. They then give a third of their margins, so that it has its own. If
-   that leaves it less than two thirds, they give a second third. They get their margins back when there is room.
+   that leaves it less than two thirds, they give a second third. What they keep counts from the top of their
+   usage's small swings, because they will need that part again. They get their margins back when there is room.
 5. Needs that arise at the same moment are served by priority.
 6. Nothing else returns early. A limit is divided by `factor` when the result has sufficed for `restore_after_s`.
 
@@ -67,8 +68,10 @@ def margin(meter: MemoryMeter) -> float:
 
 def lowest_safe_limit(meter: MemoryMeter, margin_share: float = 1.0) -> int:
     """Return what a container keeps under rule 1, or under rule 4 with a share of its margin."""
+    whole_margin = margin(meter)
+    kept_margin = min(whole_margin, meter.swing + margin_share * whole_margin)
     # Cache that is not on disk yet counts, because the kernel may kill for it.
-    return math.ceil(meter.used + meter.unwritten + margin_share * margin(meter))
+    return math.ceil(meter.used + meter.unwritten + kept_margin)
 
 
 def lowest_safe_limit_at_rest(memory: Memory) -> int:
