@@ -4,6 +4,7 @@ Such a service uses all that it gets, and never got all that it may have. It may
 
 1. `verdict.py` says that it cannot tell, and the raise stays. The service may still get free and unused CPU.
 2. The raise may be needless, so the permit ranks it below all priorities. Any neighbour that is held back gets it.
+   The doubt lasts until the metric is better, or the service has got its maximum.
 3. If the metric gets worse without that CPU, the service has its rank back, and the raise is judged again. That
    happens once in an episode, and after that whenever the service has done without the CPU for `RETRY_S`.
 """
@@ -23,10 +24,21 @@ OVERLOADED_OR_HUNG: Final = "there is no room for more CPU, so it may be overloa
 
 def lacks_room(facts: Facts, reading: EffectReading) -> bool:
     """Return whether a workload uses up a CPU raise that is less than it may have."""
-    if CPU_LIMIT not in facts.episode.short - facts.episode.given_up:
-        return False
+    is_short = CPU_LIMIT in facts.episode.short - facts.episode.given_up
+    return is_short and _has_part_of_range(facts) and takes_all(facts, reading)
+
+
+def stays_in_doubt(facts: Facts) -> bool:
+    """Return whether an earlier doubt lasts, if the metric is no better.
+
+    The usage does not count here. Just after a neighbour's peak, it is below a limit that has only now come back.
+    """
+    return is_doubted(facts.episode) and CPU_LIMIT in facts.limits and _has_part_of_range(facts)
+
+
+def _has_part_of_range(facts: Facts) -> bool:
     maximum = ceiling(facts, CPU_LIMIT, by_threads=True).limit
-    return facts.baseline(CPU_LIMIT) < facts.limits[CPU_LIMIT] < maximum and takes_all(facts, reading)
+    return facts.baseline(CPU_LIMIT) < facts.limits[CPU_LIMIT] < maximum
 
 
 def is_doubted(episode: ScalingEpisode | None) -> bool:

@@ -160,6 +160,8 @@ def _why_it_may_have_helped(facts: Facts, steps: Sequence[Step], after: EffectRe
     has_stopped = (after.course or 0) >= MIN_CHANGE * (first.before.course or 0)  # as at a time-out
     if after.has_better_course(first.before) and (episode.second_trial or not has_stopped):
         return "it only gets worse more slowly"
+    if doubted_raise.stays_in_doubt(facts):
+        return OVERLOADED_OR_HUNG
     is_used = peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, math.inf)
     has_enough = is_used and not giving_up.takes_all(facts, after)
     is_no_worse = after.same(first.before) or after.has_better_course(first.before)

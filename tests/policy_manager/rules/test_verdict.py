@@ -240,6 +240,15 @@ DOUBTED = replace(result(step(BEFORE)), after=HUNG, doubt=OVERLOADED_OR_HUNG)
         **NO_ROOM,
     ),
     case("that doubt is not reported again", WAITS, episode=episode(judged=DOUBTED, **STILL_HUNG), **NO_ROOM),
+    *(
+        case(
+            f"it outlasts the moment after a neighbour's peak, with a usage of {used}m",
+            WAITS,
+            episode=episode(judged=DOUBTED, second_trial=True, reading=latency(450, cpu=used, throttled=False)),
+            **NO_ROOM,
+        )
+        for used in (100, 300)
+    ),
     case("it ends at the maximum", TAKEN_BACK, episode=episode(judged=DOUBTED, second_trial=True, **STILL_HUNG)),
     case(
         "all raises go back then",
