@@ -29,7 +29,7 @@ from components.node_agent.permit.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.scheduler import plan as shared
 from components.node_agent.scheduler.meters.memory_meter import STEADY_S
-from components.node_agent.scheduler.notes import VALUES_KEPT, is_claimed
+from components.node_agent.scheduler.notes import VALUES_KEPT, is_claimed, lasting_values
 from components.node_agent.scheduler.plan import CPU, MEMORY, Amounts, Member, Plan, State, range_of
 from components.node_agent.watcher.pool import Pool
 from components.runtime.component import Refusal
@@ -375,14 +375,14 @@ class SharedPool:
         """Forget the notes that are no longer valid, and return the present values of the others."""
         notes = state["notes"].get(container_id, {})
         present = {}
-        for name in list(notes):
+        for name, note in list(notes.items()):
             limit = self._pool.limit(container_id, name)
-            values = notes[name]["values"]
+            values = note["values"]
             if limit is None:  # The kernel shows no limit, as between two runs.
                 present[name] = values[-1]
             elif limit in values:
                 # A call that is under way may write an earlier value again, so those stay valid until it ends.
-                earlier = values if is_claimed(state, container_id, self._clock()) else ()
+                earlier = values if is_claimed(state, container_id, self._clock()) else lasting_values(note, limit)
                 values[:] = [*(value for value in earlier if value != limit), limit]
                 present[name] = limit
             else:
@@ -426,10 +426,13 @@ class SharedPool:
         """Claim a container's unrecorded limits for a call that writes them once more. An update comes first."""
         claim_id = f"{container.id} again"
         limits = self._transact(lambda state: self._claim_unrecorded(state, container.id, claim_id))
+        in_scope = NO_LIMITS
         try:
-            yield Limits.model_validate(limits)
+            claimed = Limits.model_validate(limits)
+            yield claimed
+            in_scope = claimed
         finally:
-            self._release(claim_id, NO_LIMITS, ended=True)
+            self._release(claim_id, NO_LIMITS, ended=True, in_scope=in_scope)
             self._rewritten = None
 
     def _claim_unrecorded(self, state: State, container_id: str, claim_id: str) -> Amounts:
@@ -446,15 +449,15 @@ class SharedPool:
         """Return whether such a call is under way. It could end after an update that begins now, and undo it."""
         return self._rewritten == container.id
 
-    def _release(self, claim_id: str, recorded: Limits, *, ended: bool) -> None:
-        """Release a claim. If the files cannot be used, the claim just expires."""
+    def _release(self, claim_id: str, recorded: Limits, *, ended: bool, in_scope: Limits = NO_LIMITS) -> None:
+        """Release a claim. `in_scope` has what systemd has accepted. Without the files, the claim just expires."""
         try:
-            self._transact(lambda state: self._end_claim(state, claim_id, recorded, ended=ended))
+            self._transact(lambda state: self._end_claim(state, claim_id, recorded, in_scope, ended=ended))
         except QueryFailedError as error:
             _log.warning("%s", error)
         self._watcher.wake()
 
-    def _end_claim(self, state: State, claim_id: str, recorded: Limits, *, ended: bool) -> None:
+    def _end_claim(self, state: State, claim_id: str, recorded: Limits, in_scope: Limits, *, ended: bool) -> None:
         claim = state["claims"].get(claim_id)
         if claim is None:
             return
@@ -462,6 +465,10 @@ class SharedPool:
         for name, note in state["notes"].get(container_id, {}).items():
             newest = note["values"][-1]
             note["recorded"] |= newest == recorded.number(name)
+            if given := in_scope.number(name):
+                note["in_scope"] = given
+            elif "in_scope" in note:  # Podman passes its updates on to systemd.
+                note["in_scope"] = recorded.number(name) or note["in_scope"]
             was_set_during_call = newest != claim["found"].get(name)
             if was_set_during_call and newest > (self._pool.limit(container_id, name) or newest):
                 # The call has overwritten this raise, so it is written again.

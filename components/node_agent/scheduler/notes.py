@@ -13,7 +13,7 @@ from components.node_agent.scheduler.plan import MEMORY, Note, State, WriteClaim
 from components.node_agent.scheduler.writes import Change
 
 VALUES_KEPT: Final = 32
-"""The most values in one note. It has several only while a call to Podman may still write an earlier one."""
+"""The most values in one note. It has several only while Podman or systemd may still write an earlier one."""
 
 
 def stored_note(shared: State, container_id: str, name: str) -> Note | None:
@@ -31,8 +31,18 @@ def note_of(change: Change, earlier: Note | None, now: float) -> Note:
     """Return the note that must be stored before a change is written. `earlier` is the valid note so far."""
     if earlier is None:
         return Note(values=[change.after], base=change.before, at=now, recorded=False)
-    values = [*earlier["values"], change.after][-VALUES_KEPT:]
-    return Note(values=values, base=earlier["base"], at=now, recorded=False)
+    note = earlier.copy()
+    note["values"] = [*earlier["values"], change.after][-VALUES_KEPT:]
+    note["at"] = now
+    note["recorded"] = False
+    return note
+
+
+def lasting_values(note: Note, limit: int) -> list[int]:
+    """Return the values that a note keeps while this limit is in force, and no call is under way."""
+    in_scope = note.get("in_scope", limit)
+    may_come_back = in_scope != limit and in_scope in note["values"]
+    return [in_scope, limit] if may_come_back else [limit]
 
 
 def is_claimed(shared: State, container_id: str, now: float) -> bool:

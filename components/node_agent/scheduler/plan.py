@@ -135,6 +135,8 @@ class Note(TypedDict):
     at: float
     recorded: bool
     """Whether Podman has accepted the newest value as the desired one."""
+    in_scope: NotRequired[int]
+    """The value that systemd was last given. It writes that again at a reload, so it stays among the values."""
 
 
 class Growth(TypedDict):

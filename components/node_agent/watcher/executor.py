@@ -90,9 +90,10 @@ def _note_and_write(change: Change, pool: Pool, shared: State, now: float) -> bo
                 raise
             return False
 
-    # The earlier values are needed only while a call to Podman may write one of them again.
-    if len(note["values"]) > 1 and not notes.is_claimed(shared, container_id, now):
-        note["values"] = [after]
+    # The other values are needed only while a call to Podman may write one of them again.
+    lasting = notes.lasting_values(note, after)
+    if note["values"] != lasting and not notes.is_claimed(shared, container_id, now):
+        note["values"] = lasting
         pool.store.save(shared)
     return True
 

@@ -21,7 +21,9 @@ from components.node_agent.scheduler.plan import Plan, State, empty_state
 from components.node_agent.watcher.ports import LockLostError
 from components.node_agent.watcher.takeover import Takeover
 
-VERSION: Final = 2
+VERSION: Final = 3
+READABLE_VERSIONS: Final = (2, VERSION)
+"""Version 2 lacks only `in_scope`, which a note need not have."""
 STATE_BYTES: Final = 4096
 """The state is padded to this size, so that overwriting it needs no new page in a full file system."""
 LOCK_WITHIN_S: Final = 2.0
@@ -122,7 +124,7 @@ class SharedFiles:
         self._plan_file = -1
         self._directory = -1
         self._size = 0
-        self._origin = ""
+        self._boot = ""
         self._prepared: tuple[Plan, bytes] | None = None
 
     @property
@@ -142,7 +144,7 @@ class SharedFiles:
         The block ends with LockLostError if the watcher has taken the lock over.
         """
         if self._file < 0:
-            self._origin = f"{VERSION} {machine_boot()}"
+            self._boot = machine_boot()
             self._file = _follow(self._state_path, -1)
         with _short_turns(), _without_collections():
             self._lock()
@@ -203,7 +205,8 @@ class SharedFiles:
         try:
             # A process may have stopped between enlarging the file and writing the longer text.
             stored = json.loads(text.rstrip(b"\0"))
-            state: State | None = stored["state"] if stored["origin"] == self._origin else None
+            origins = [f"{version} {self._boot}" for version in READABLE_VERSIONS]
+            state: State | None = stored["state"] if stored["origin"] in origins else None
         except ValueError, KeyError, TypeError:
             return None
         return state
@@ -227,7 +230,8 @@ class SharedFiles:
         if self._takeover:
             self._takeover.keep()
             self._takeover = None
-        body = json.dumps({"origin": self._origin, "state": state}).encode().ljust(max(self._size, STATE_BYTES))
+        origin = f"{VERSION} {self._boot}"
+        body = json.dumps({"origin": origin, "state": state}).encode().ljust(max(self._size, STATE_BYTES))
         if len(body) > self._size:  # A full file system must not take only the first part of the new text.
             os.posix_fallocate(self._file, 0, len(body))
         self._size = len(body)

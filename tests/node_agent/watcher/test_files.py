@@ -113,6 +113,15 @@ def test_a_damaged_state_counts_as_empty(tmp_path, damage):
     assert stored(tmp_path) == empty_state()
 
 
+@pytest.mark.parametrize(("version", "changed_at"), [(2, 7.0), (files.VERSION, 7.0), (files.VERSION + 1, None)])
+def test_the_state_of_an_earlier_version_is_read_and_that_of_a_later_one_is_not(tmp_path, version, changed_at):
+    text = json.dumps(
+        {"origin": f"{version} {files.machine_boot()}", "state": empty_state() | {"changed_at": 7.0}}
+    )
+    (tmp_path / "instant.json").write_text(text)
+    assert stored(tmp_path)["changed_at"] == changed_at
+
+
 def test_the_unrecorded_changes_of_release_0_6_are_taken_over(tmp_path):
     state = {"plan": 4, "changed_at": 7.0, "grew_at": {}, "claims": {}, "unrecorded": {"id": {MEMORY: [128, 256]}}}
     (tmp_path / "instant.json").write_text(json.dumps({"origin": f"1 {files.machine_boot()}", "state": state}))

@@ -1,10 +1,13 @@
 """Instant and ordinary raises share one pool, and neither undoes the other."""
 
+from contextlib import suppress
+
 import pytest
 
+from components.node_agent.errors import RuntimeRefusedError
 from components.node_agent.permit.claims import OVERTAKES_S
 from components.node_agent.scheduler.plan import CPU, MEMORY
-from tests.node_agent.watcher.node import Node
+from tests.node_agent.watcher.node import Node, running
 
 
 def test_a_raise_takes_what_is_left_and_no_more():
@@ -109,6 +112,63 @@ def test_the_owners_later_change_replaces_an_instant_one():
     node.grow("app", 60, 100)
     app.limits[MEMORY] = 90
     assert node.claim("app", cpu_limit=400).target.numbers == {CPU: 400}
+
+
+def tell_systemd(node):
+    with node.agent.rewriting(running("app")):
+        pass
+
+
+def fail_to_tell_systemd(node):
+    with suppress(RuntimeRefusedError), node.agent.rewriting(running("app")):
+        raise RuntimeRefusedError("no answer")
+
+
+def tell_podman(node):
+    limit = node.limits(MEMORY)["app"]
+    node.claim("app", memory_limit=limit)
+    node.release("app", memory_limit=limit)
+
+
+@pytest.mark.parametrize(
+    ("after_first_raise", "after_second_raise", "is_watchers"),
+    [
+        (tell_systemd, None, True),
+        (tell_systemd, fail_to_tell_systemd, True),
+        (tell_systemd, tell_systemd, False),
+        (tell_systemd, tell_podman, False),
+        (None, None, False),
+    ],
+)
+def test_an_earlier_raise_that_returns_is_the_watchers_only_while_systemd_has_it(
+    after_first_raise, after_second_raise, is_watchers
+):
+    node = Node()
+    app = node.add("app", most={MEMORY: 512})
+    for used, tell in ((60, after_first_raise), (120, after_second_raise), (240, None)):
+        assert node.grow("app", used, 100)
+        if tell:
+            tell(node)
+    assert app.limits[MEMORY] == 512
+
+    app.limits[MEMORY] = 128
+    assert node.unrecorded("app") == ({MEMORY: 128} if is_watchers else {})
+
+
+def test_a_raise_that_systemd_brings_back_after_a_decrease_is_no_baseline():
+    node = Node(memory=300)
+    app = node.add("app")
+    node.add("other")
+    assert node.grow("app", 60, 100)
+    tell_systemd(node)
+    app.used = 10
+    assert node.grow("other", 190, 100)
+    assert app.limits[MEMORY] < 128
+
+    app.limits[MEMORY] = 128
+    node.agent = node.new_agent(in_use=True)
+    assert node.unrecorded("app") == {MEMORY: 128}
+    assert node.agent.bases()["app"] == 64
 
 
 def test_a_change_is_noted_before_it_is_written():
