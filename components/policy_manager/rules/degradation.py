@@ -34,12 +34,13 @@ from components.policy_manager.rules.ranges import (
     ceiling,
     preallocation_target,
 )
-from components.signals.signs import exhausts_limit
+from components.signals.signs import cache_is_short, exhausts_limit
 from components.wording.refusals import describe
 from schemas.enums import Reason
 from schemas.limit_status import Condition
 from schemas.limits import KINDS
 from schemas.messages.diagnosis import Bottleneck
+from schemas.messages.metrics import Strain
 from schemas.messages.performance import PerfEvent
 
 
@@ -277,12 +278,21 @@ def _why_left_to_node(facts: Facts, event: PerfEvent, finding: BottleneckFinding
         is_node_full = refusal is not None and not refusal.parent
         needs_action = bool(limit_at_kill(event)) and not is_node_full
     else:
-        needs_action = memory_ran_out(facts, event)
+        # No neighbour can take a raise while its action is open, so a needless one can get that neighbour killed.
+        needs_action = memory_ran_out(facts, event) and not _only_streams_files(event)
     if needs_action:
         return None
     if refusal and refusal.attainable <= facts.limits[MEMORY_LIMIT]:
         return f"{finding.text}; its agent cannot raise that limit, because {describe(refusal)}"
     return f"{finding.text}; its agent raises that limit at the moment of need"
+
+
+def _only_streams_files(event: PerfEvent) -> bool:
+    """Return whether its waits for memory are only for dropping page cache, and its application is not late."""
+    strain = event.strain or Strain()
+    if strain.memory_refaults is None or not _is_by_kernel(event):
+        return False
+    return not (strain.memory_limit_hits or strain.oom_kills or cache_is_short(strain))
 
 
 def next_limit(facts: Facts, name: str, too_low: int = 0) -> int:

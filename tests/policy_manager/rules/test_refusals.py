@@ -29,6 +29,12 @@ AT_NEED = "its agent raises that limit at the moment of need"
 FULL = "its agent cannot raise that limit, because the node is full"
 
 
+def waits(*indicators, **signs):
+    """It is above its threshold, and waits for memory. By default, it reads nothing from the disk again."""
+    streams = {"memory_pressure_percent": 20, "memory_refaults": 0, "memory_fill_percent": 100}
+    return degraded(FILLS, *indicators, memory=82, strain=Strain(**streams | signs))
+
+
 @table(
     case("the agent's refusal holds", "NODE", refusals=[refusal()]),
     case("a blocked limit holds", "NODE", refusals=[], blocked=[refusal()]),
@@ -61,6 +67,12 @@ def test_the_refusal_that_is_in_force(given, expected):
         event=degraded(SLOW, strain=Strain(memory_refaults=64, memory_fill_percent=100)),
     ),
     case("it acts if the agent has let the limit be reached", None, event=AT_LIMIT),
+    case("growth is left to the agent while it streams files", AT_NEED, event=waits()),
+    case("it acts if it waits for files that it reads again", None, event=waits(memory_refaults=64)),
+    case("it acts if it is not known why it waits", None, event=waits(memory_refaults=None)),
+    case("it acts if one that streams files reaches its limit", None, event=waits(memory_limit_hits=1)),
+    case("it acts if one that streams files is killed", None, event=waits(oom_kills=1)),
+    case("it acts if one that streams files is late", None, event=waits(SLOW)),
     case(
         "it does not act on a limit that the agent has raised since",
         AT_NEED,
