@@ -157,6 +157,19 @@ def test_a_small_raise_gives_to_a_single_thread_that_never_sleeps_beside_others(
     assert row.first_decision(within_s=1.5) == expected
 
 
+@pytest.mark.parametrize(
+    ("low_load", "expected"),
+    [(380, ["one 380 > 330", "two 380 > 330", "app 800 > 900"]), (900, ["low 400 > 300", "app 800 > 900"])],
+    ids=["all needs fit", "the lower priority is short itself"],
+)
+def test_the_slack_of_equals_goes_before_the_cpu_that_a_lower_priority_uses(low_load, expected):
+    app = Container(cpu=800, load=780, then_load=830)
+    equals = {"one": busy(380, 300, {}), "two": busy(380, 300, {})}
+    row = Row({"app": app, **equals, "low": busy(400, low_load, LOW)}, cpu=1960)
+    assert row.first_decision(within_s=0.4) == ["refuse app at 800 by NODE"]
+    assert row.first_decision(within_s=1) == expected
+
+
 EVEN = 610
 """Half of the node is 600m, but the last step to that would be too small."""
 

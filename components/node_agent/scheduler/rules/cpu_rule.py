@@ -15,7 +15,8 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
    that it needs: first their slack, and then a quarter of their limits at a time. If that does not add a tenth
    to its limit, or if its raise is an action, they give down to their floors. Unless its load has clearly jumped,
    that queue must first last for half a second. A service that has got CPU in this way gives it back only when
-   another tenth is unused, or every dip in its usage would move both limits.
+   another tenth is unused, or every dip in its usage would move both limits. While no lower priority is short
+   itself, all needs may fit. So before it gives CPU in use, the others give their slack down to a tenth.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time. If it
    is late by its own metric, those that are in time by theirs go on giving, down to their floors. One that is in
    time takes nothing in this way from a late equal, nor from any equal after it has given. `equals.py` says more.
@@ -248,13 +249,23 @@ class _Keeping:
             if neighbour.role == "service" and neighbour.floor + SMALLEST_CHANGE <= neighbour.limit
         ]
         self._lowest_priority = min(raised_priorities, default=None)
+        lower_services = [
+            neighbour
+            for neighbour in neighbours.values()
+            if neighbour.role == "service" and neighbour.gives_to(taker)
+        ]
+        self._all_may_fit = bool(lower_services) and all(service.usage is not None for service in lower_services)
 
     def without_unused(self, neighbour: Party, target: int) -> int:
-        """Rule 2: a neighbour gives what it does not use."""
+        """Rule 2: a neighbour gives what it does not use, until it has the same slack as the taker."""
+        return self._with_slack(neighbour, target, target - self._shortage.usage)
+
+    def _with_slack(self, neighbour: Party, target: int, slack: float) -> int:
+        """Return the limit that leaves a neighbour this slack, and at least what it always keeps."""
         usage = neighbour.usage
         if usage is None:
             return neighbour.limit
-        slack = max(self._slack_share(neighbour) * usage.mean, target - self._shortage.usage)
+        slack = max(self._slack_share(neighbour) * usage.mean, slack)
         keeps = max(usage.mean + slack, usage.busiest)
         if self._is_mere_burst(neighbour, usage):
             keeps = max(keeps, min(BURST_MARGIN * usage.busiest_of_minute, self._even_share(neighbour, target)))
@@ -279,10 +290,12 @@ class _Keeping:
         gives = neighbour.role == "job" and neighbour.gives_to(self._taker)
         return neighbour.floor if gives else neighbour.limit
 
-    def without_slack(self, neighbour: Party, _target: int) -> int:
-        """Rule 3: a lower rank gives its slack, so that nobody falls below its usage while that is enough."""
-        if neighbour.usage is None or not neighbour.gives_to(self._taker):
+    def without_slack(self, neighbour: Party, target: int) -> int:
+        """Rule 3: slack goes first, so that nobody falls below its usage while that is enough."""
+        if neighbour.usage is None:
             return neighbour.limit
+        if not neighbour.gives_to(self._taker):
+            return self._with_slack(neighbour, target, 0) if self._all_may_fit else neighbour.limit
         return max(neighbour.floor, math.ceil(neighbour.usage.mean / SPENT_SHARE))
 
     def as_lowest_priority(self, neighbour: Party, _target: int) -> int:
