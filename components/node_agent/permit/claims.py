@@ -43,6 +43,8 @@ CLAIM_S: Final = 120.0
 """The claim of an update ends after this long if nothing releases it."""
 REWRITING_S: Final = 10.0
 """The claim of a call to systemd ends after this long, in case the agent dies during the call."""
+SHORTEST_REWRITING_S: Final = 0.025
+"""A call to systemd is assumed to take as long as the last one, and at least this long."""
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
 
@@ -109,6 +111,7 @@ class SharedPool:
         """The CPU limit of each container's last update, by container id."""
         self._rewritten: str | None = None
         """The container whose limits systemd is writing."""
+        self._rewriting_s = SHORTEST_REWRITING_S
         self._early_claims: dict[str, shared.WriteClaim] = {}
         """The claims from before the files were in use."""
 
@@ -422,15 +425,27 @@ class SharedPool:
                 self._early_claims.pop(container_id, None)
 
     @contextmanager
-    def rewriting(self, container: Container) -> Iterator[Limits]:
-        """Claim a container's unrecorded limits for a call that writes them once more. An update comes first."""
+    def rewriting(self, container: Container) -> Iterator[Limits | None]:
+        """Claim a container's unrecorded limits for a call that writes them once more. An update comes first.
+
+        Yields None if the call must wait, because the container could outgrow its memory limit during it.
+        """
         claim_id = f"{container.id} again"
         limits = self._transact(lambda state: self._claim_unrecorded(state, container.id, claim_id))
         in_scope = NO_LIMITS
         try:
+            # systemd writes the memory limit whichever limit it is given.
+            with self._files():
+                memory = limits.get(MEMORY) or self._pool.limit(container.id, MEMORY)
+            if limits and self.could_outgrow(container, memory, self._rewriting_s):
+                yield None
+                return
             claimed = Limits.model_validate(limits)
+            began_at = self._clock()
             yield claimed
             in_scope = claimed
+            if limits:
+                self._rewriting_s = max(SHORTEST_REWRITING_S, self._clock() - began_at)
         finally:
             self._release(claim_id, NO_LIMITS, ended=True, in_scope=in_scope)
             self._rewritten = None

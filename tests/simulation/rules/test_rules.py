@@ -225,7 +225,7 @@ RULES = {
     "systemd-learns-of-decreases": Rule(
         "systemd undoes a decrease",
         "node_agent/permit/scopes.py",
-        "tick",
+        "_protect_lowered",
         "self.protect(lowered, now)",
         "[]",
         "systemd_reloads_during_peaks",
