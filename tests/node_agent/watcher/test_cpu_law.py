@@ -365,6 +365,23 @@ def test_the_bursts_of_a_higher_priority_take_nothing_in_use_but_its_peak_does(b
     assert high.limits[CPU] >= 280
 
 
+@pytest.mark.parametrize(("standing", "has_room"), [("IN_DOUBT", True), ("LATE", False)])
+def test_recurring_bursts_get_their_room_from_a_busy_equal_only_if_its_raise_is_in_doubt(standing, has_room):
+    node = Node(cpu=900)
+    busy = node.add("busy", 100, cpu_role="service", standing=standing)
+    web = node.add("web", 100, cpu_role="service")
+    busy.load = 1000
+    node.run(3)
+    assert busy.limits[CPU] == 800
+    before_bursts = []
+    for _ in range(8):
+        before_bursts.append(web.limits[CPU])
+        web.queue_us += 50_000
+        node.run(2)
+    assert {limit >= 300 for limit in before_bursts[4:]} == {has_room}, before_bursts
+    assert busy.limits[CPU] >= 450
+
+
 @pytest.mark.parametrize("phase_s", [0.0, 0.03, 0.06, 0.09])
 def test_on_a_full_node_the_peak_of_a_higher_priority_is_served_in_the_period_after_its_first_throttling(phase_s):
     node = Node(cpu=1800)

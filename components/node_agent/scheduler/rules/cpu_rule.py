@@ -26,7 +26,8 @@ are full. `meters/cpu_meter.py` finds that out. The permit has each container's 
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give. A service whose raise is in doubt
-counts as having a priority below all others.
+counts as having a priority below all others. It gives at once like a job, and leaves the others up to an even
+share for their recurring bursts.
 """
 
 import math
@@ -286,9 +287,9 @@ class _Keeping:
         return max(neighbour.lowest, math.ceil(neighbour.usage.mean * DRAIN_FACTOR))
 
     def as_job(self, neighbour: Party, _target: int) -> int:
-        """Rule 3: a job of a lower rank gives its whole raise."""
-        gives = neighbour.role == "job" and neighbour.gives_to(self._taker)
-        return neighbour.floor if gives else neighbour.limit
+        """Rule 3: a job of a lower rank gives its whole raise. So does a service whose raise is in doubt."""
+        needs_no_evidence = neighbour.role == "job" or neighbour.standing is Standing.IN_DOUBT
+        return neighbour.floor if needs_no_evidence and neighbour.gives_to(self._taker) else neighbour.limit
 
     def without_slack(self, neighbour: Party, target: int) -> int:
         """Rule 3: slack goes first, so that nobody falls below its usage while that is enough."""
@@ -342,7 +343,7 @@ class _Keeping:
             return True
         # A neighbour of the same or a higher rank would take this CPU back at its next burst, making both late.
         would_take_back = usage.has_only_bursts and neighbour.rank >= self._taker.rank
-        return would_take_back and self._taker.has_usual_burst
+        return would_take_back and (self._taker.has_usual_burst or self._taker.standing is Standing.IN_DOUBT)
 
 
 def _kept(neighbour: Party, target: int, sources: Sequence[_Source]) -> int:
