@@ -5511,7 +5511,7 @@ components:
       - INCONSISTENT
       type: string
     FailedEnd:
-      description: A run of a watched container that has ended with an error, although nobody had stopped it.
+      description: A run of a watched container, or its restore, that has failed although nobody had stopped it.
       properties:
         id:
           maxLength: 256
@@ -5533,7 +5533,7 @@ components:
           minimum: 0
           type: integer
         exit_code:
-          description: the exit code of its first process
+          description: the exit code of its first process, or of Podman for a restore
           type: integer
         oom_killed:
           type: boolean
@@ -5549,6 +5549,14 @@ components:
         full_shm:
           type: boolean
           description: 'true: it has left its /dev/shm full'
+        failed_restore:
+          type: boolean
+          description: 'true: it is a restore of a checkpoint, and never ran'
+        checkpointed_at:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when that checkpoint was made, UTC epoch ms
         heap:
           description: 'absent: no language runtime with a fixed heap was seen'
           allOf:

@@ -142,4 +142,5 @@ def _kill_mark(kill: ListedKill) -> Document:
 
 
 def _crash_mark(crash: RecordedEnd) -> Document:
-    return {"at": crash.at, "text": f"exit code {crash.exit_code}", "cause_text": crash.cause_in_words}
+    text = "failed restore" if crash.failed_restore else f"exit code {crash.exit_code}"
+    return {"at": crash.at, "text": text, "cause_text": crash.cause_in_words}

@@ -8,6 +8,7 @@ from components.dashboard.items import Document
 from components.history.ends import RecordedEnd
 from components.history.explaining.answers import answer_for_end
 from components.history.explaining.causes import coincides
+from components.history.explaining.checkpoints import answer_for_restore
 from components.history.explaining.explanation import Line, describe_cause, how_long, lines_of
 from components.history.explaining.peaks import beside_peaks, describe_peak, lines_of_peak
 from components.history.recording.recorder import Recorder
@@ -91,8 +92,9 @@ def read_crashes(recorder: Recorder, wanted: Filter) -> list[RecordedEnd]:
 
 
 def _crash_row(crash: RecordedEnd) -> Document:
-    text = f"crashed with exit code {crash.exit_code} · {crash.cause_in_words}"
-    return _document(f"{crash.node}/{crash.id}", crash, Level.BAD, text, answer_for_end(crash, None).lines)
+    text = f"{crash.failure} · {crash.cause_in_words}"
+    answer = answer_for_restore(crash) if crash.failed_restore else answer_for_end(crash, None)
+    return _document(f"{crash.node}/{crash.id}", crash, Level.BAD, text, answer.lines)
 
 
 def _is_reported(kill: Kill, killed: Iterable[Episode], peaks: Iterable[MemoryPeak]) -> bool:

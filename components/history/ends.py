@@ -6,16 +6,29 @@ from typing import Any, Final, Self
 
 from components.views.findings.heaps import HeapCrash, heap_crash
 from components.views.words.other_limits import ENDED_WITH_FULL_SHM
+from schemas.limits import MEMORY
 from schemas.messages.events import FailedEnd
 
 _BY_SIGNAL: Final = {128 + signal.value: signal.name for signal in Signals}
 """The exit codes of a process that a signal has ended."""
 
 
+def describe_lost_raise(limit: int) -> str:
+    """Say why a checkpoint cannot be restored if it holds more than `limit` MiB."""
+    return (
+        f"Podman has not stored the raise, and restores it with {MEMORY.words(limit)}; "
+        "the kernel kills a restore that does not fit"
+    )
+
+
 class EndCause(StrEnum):
     """These are the likely causes of a failed end. If several apply, the earlier one wins."""
 
     OOM_KILL = "OOM_KILL"
+    RESTORE_TOO_LARGE = "RESTORE_TOO_LARGE"
+    """A checkpoint was made during a peak, and its restore got a lower memory limit."""
+    RESTORE = "RESTORE"
+    """The restore of a checkpoint has failed, and no peak is known that explains it."""
     FULL_SHM = "FULL_SHM"
     HEAP = "HEAP"
     HEAP_OR_ERROR = "HEAP_OR_ERROR"
@@ -28,6 +41,8 @@ class RecordedEnd(FailedEnd):
     """The history stores each failed end with its node."""
 
     node: str
+    checkpointed_memory: int | None = None
+    """The height of the peak that a failed restore could not hold, in MiB."""
 
     @classmethod
     def of_stored(cls, at_ms: int, body: str) -> Self:
@@ -46,6 +61,8 @@ class RecordedEnd(FailedEnd):
         """Return its likely cause."""
         if self.oom_killed:
             return EndCause.OOM_KILL
+        if self.failed_restore:
+            return EndCause.RESTORE_TOO_LARGE if self.checkpointed_memory else EndCause.RESTORE
         if self.full_shm:
             return EndCause.FULL_SHM
         if crash := self.heap_crash:
@@ -58,6 +75,15 @@ class RecordedEnd(FailedEnd):
         match self.cause:
             case EndCause.OOM_KILL:
                 return "the kernel killed it for lack of memory"
+            case EndCause.RESTORE_TOO_LARGE:
+                return (
+                    f"it used up to {MEMORY.words(self.checkpointed_memory or 0)} before its checkpoint, "
+                    f"but {describe_lost_raise(self.memory_limit or 0)}"
+                )
+            case EndCause.RESTORE if self.memory_limit:
+                return f"it may have needed more than the {MEMORY.words(self.memory_limit)} that a restore gets"
+            case EndCause.RESTORE:
+                return "Podman's event does not say why"
             case EndCause.FULL_SHM:
                 return ENDED_WITH_FULL_SHM
             case EndCause.HEAP | EndCause.HEAP_OR_ERROR if crash := self.heap_crash:
@@ -69,7 +95,15 @@ class RecordedEnd(FailedEnd):
     @property
     def text(self) -> str:
         """Say what happened, in words."""
-        return f"ended with exit code {self.exit_code}; {self.cause_in_words}"
+        what = self.failure if self.failed_restore else f"ended with exit code {self.exit_code}"
+        return f"{what}; {self.cause_in_words}"
+
+    @property
+    def failure(self) -> str:
+        """Say how it has failed, without the cause."""
+        if self.failed_restore:
+            return "could not be restored from its checkpoint"
+        return f"crashed with exit code {self.exit_code}"
 
     def document(self) -> dict[str, Any]:
         """Return it as JSON for scripts."""

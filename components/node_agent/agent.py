@@ -42,6 +42,7 @@ from components.node_agent.runtime import (
     ContainerRuntime,
     ContainersChanged,
     OomKills,
+    RestoreFailed,
     RunBegins,
     RuntimeFound,
     RuntimeLost,
@@ -161,6 +162,7 @@ class NodeAgent(Component):
             CallFailed: lambda failed, now: failed.call.run.failed(failed.error, now),
             ContainersChanged: self._containers_changed,
             RunBegins: lambda run, now: self._permits.on_run(run, now) if self._permits else [],
+            RestoreFailed: self._events.add_failed_restore,
             RuntimeFound: self._runtime_found,
             RuntimeLost: self._runtime_lost,
         }

@@ -100,6 +100,8 @@ class Container:
     """When that run ended, in UTC epoch ms. None if it is running, or if the time is not known."""
     is_checkpointed: bool = False
     """Whether a checkpoint has ended that run, so that it can be restored. False until it is inspected."""
+    restore_failed_at: int | None = None
+    """When a restore of that run failed, in UTC epoch ms. Only `RestoreFailed` and `ended_between` set this."""
     was_stopped: bool = False
     """Whether the runtime is known to have stopped that run. Only `ended` and `ended_between` set this."""
     last_memory_limit: int | None = None
@@ -326,6 +328,13 @@ class RunBegins:
 
 
 @dataclass(frozen=True)
+class RestoreFailed:
+    """The restore of a checkpoint has failed. No run has begun, so none is reported as ended."""
+
+    container: Container
+
+
+@dataclass(frozen=True)
 class RuntimeFound:
     """The runtime reports changes from now on. Earlier ones may have been missed."""
 
@@ -337,7 +346,7 @@ class RuntimeLost:
     text: str
 
 
-type Notice = ContainersChanged | RunBegins | RuntimeFound | RuntimeLost
+type Notice = ContainersChanged | RunBegins | RestoreFailed | RuntimeFound | RuntimeLost
 
 
 class ContainerRuntime(Protocol):
@@ -441,7 +450,7 @@ class ContainerRuntime(Protocol):
     def ended_between(self, since: float, until: float) -> Sequence[Container]:
         """Return the runs that failed between two times in epoch seconds. Raises ContainerRuntimeError.
 
-        A run has failed if it ended with an error code.
+        A run has failed if it ended with an error code, or if its checkpoint could not be restored.
         """
         return ()
 

@@ -30,6 +30,8 @@ KEPT_S: Final = 120.0
 """A removed workload is kept for this long, so that Prometheus still reads the rescue of a short job."""
 SAMPLED_WITHIN_S: Final = 5.0
 """A running workload has its first sample within this time."""
+LAST_SAMPLE_MS: Final = 5000
+"""The last sample of a run is at most this much older than the end that Podman states for its checkpoint."""
 WORKLOADS_MAX: Final = 20_000
 
 type Key = tuple[str, str]
@@ -51,6 +53,16 @@ class MemoryPeak(Model):
     interrupted: bool = False
     """Whether the recording stopped before its end."""
     oom_kills: int = 0
+    restored_with: int | None = None
+    """If a checkpoint has ended the peak: the memory limit that a restore gets, where that is below `highest`."""
+
+    def exceeds_restore(self, checkpointed_at: int, limit: int | None) -> bool:
+        """Return whether the peak lasted until a checkpoint, and was above the memory limit of its restore."""
+        if not limit or self.highest <= limit or self.since > checkpointed_at + LAST_SAMPLE_MS:
+            return False
+        if self.lasted_ms is None:
+            return not self.interrupted
+        return self.since + self.lasted_ms >= checkpointed_at - LAST_SAMPLE_MS
 
 
 @dataclass(slots=True)
@@ -117,6 +129,7 @@ class MemoryPeaks:
                 self._on_state(message, now)
             case NodeSnapshot():
                 self._on_snapshot(message)
+                return self._note_checkpoints(message, now)
             case ComponentStatus(component=Role.NODE_AGENT) if away(message):
                 return self._cut_off_peaks_on(message.instance)
             case Cleared() if message.message is ResourceState:
@@ -143,6 +156,22 @@ class MemoryPeaks:
         for (node, name), current in self._open.items():
             if node == snapshot.node and not runs.get(name, snapshot.truncated):
                 current.workload.is_above = False
+
+    def _note_checkpoints(self, snapshot: NodeSnapshot, now: Instant) -> list[MemoryPeak]:
+        """Mark the peaks whose raise a restore will lack, because Podman has not stored it."""
+        marked = []
+        for report in snapshot.containers:
+            if report.restored_with is None or report.ended_at is None:
+                continue
+            workload = self._workloads.get((snapshot.node, report.workload_id))
+            peak = workload.newest.peak if workload and workload.newest else None
+            # The node's clock may differ from ours.
+            checkpointed_at = now.epoch_ms - ((snapshot.ts or now.epoch_ms) - report.ended_at)
+            limit = report.restored_with.memory_limit
+            if peak and peak.restored_with is None and peak.exceeds_restore(checkpointed_at, limit):
+                peak.restored_with = limit
+                marked.append(peak)
+        return marked
 
     def _cut_off_peaks_on(self, node: str) -> list[MemoryPeak]:
         peaks = []

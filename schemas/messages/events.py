@@ -41,17 +41,19 @@ class WitnessedKill(OomKill):
 
 
 class FailedEnd(Frozen):
-    """A run of a watched container that has ended with an error, although nobody had stopped it."""
+    """A run of a watched container, or its restore, that has failed although nobody had stopped it."""
 
     id: Id
     workload_id: Name
     image_id: str = Field("", max_length=256)
     at: Count = Field(description="when it ended, UTC epoch ms")
-    exit_code: int = Field(description="the exit code of its first process")
+    exit_code: int = Field(description="the exit code of its first process, or of Podman for a restore")
     oom_killed: bool | None = Field(None, description="true: the kernel has ended it for lack of memory")
     memory_limit: Count | None = Field(None, description="its last memory limit, MiB; absent: none, or not known")
     was_raised: bool | None = Field(None, description="true: that was more than it had been created with")
     full_shm: bool | None = Field(None, description="true: it has left its /dev/shm full")
+    failed_restore: bool | None = Field(None, description="true: it is a restore of a checkpoint, and never ran")
+    checkpointed_at: Count | None = Field(None, description="when that checkpoint was made, UTC epoch ms")
     heap: Heap | None = Field(None, description="absent: no language runtime with a fixed heap was seen")
     deployment: Deployment | None = Field(None, description="what created it; absent: not known")
 

@@ -2,7 +2,7 @@
 
 from components.history.ends import EndCause, RecordedEnd
 from components.history.explaining.causes import RECENT_KILL_MS, WorkloadFacts, coincides, is_part_of
-from components.history.explaining.checkpoints import answer_for_checkpoint, note_on_checkpoint
+from components.history.explaining.checkpoints import answer_for_restore, make_restorable, note_on_checkpoint
 from components.history.explaining.deployed import Remedy, give_heap
 from components.history.explaining.explanation import advise, describe_cause, headline, how_long, lines_of
 from components.history.explaining.peaks import describe_peak, lines_of_peak
@@ -31,9 +31,8 @@ def render(key: Key, facts: WorkloadFacts, cause: EpisodeCause, overview: Overvi
     answer = _of_cause(key, facts, cause, overview, now_ms)
     if overview is None:
         return answer
-    if too_large := answer_for_checkpoint(overview, key, facts.peak):
-        answer = too_large
-    elif note := note_on_checkpoint(overview, key):
+    explains_restore = answer.end is not None and answer.end.failed_restore
+    if not explains_restore and (note := note_on_checkpoint(overview, key)):
         answer.add_line("note", note)
     if loop := overview.measures.report_of(key).restarts:
         answer.add_line("restarts", describe_restarts(loop))
@@ -88,11 +87,14 @@ def _of_cause(
     match cause.subject:
         case Subject.CRASH if facts.crash and overview:
             return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
+        case Subject.CRASH if facts.end and facts.end.failed_restore:
+            runs_again = overview is not None and overview.measures.report_of(key).running
+            answer = answer_for_restore(facts.end, runs_again=runs_again)
         case Subject.CRASH if facts.end:
             present_heap = overview.measures.report_of(key).heap if overview else None
             answer = answer_for_end(facts.end, cause.episode, present_heap)
         case Subject.PEAK if facts.peak:
-            answer = _of_peak(key, facts.peak, cause)
+            answer = _of_peak(key, facts.peak, cause, overview)
         case Subject.KILL | Subject.EPISODE if explained:
             answer = _of_episode(key, explained, cause, overview)
         case _ if overview:
@@ -167,12 +169,12 @@ def answer_for_end(end: RecordedEnd, last: Episode | None, present_heap: Heap | 
     lines += advise(remedies[0])
     for other in remedies[1:]:
         lines += advise(other, "or")
-    title = f"{end.workload_id} on {end.node} crashed with exit code {end.exit_code}, {EventTime(end.at)}"
+    title = f"{end.workload_id} on {end.node} {end.failure}, {EventTime(end.at)}"
     cause = "HEAP" if end.cause is EndCause.HEAP else "CRASH"
     return Answer((end.node, end.workload_id), title, lines, cause, remedies[0], last, end=end)
 
 
-def _of_peak(key: Key, peak: MemoryPeak, cause: EpisodeCause) -> Answer:
+def _of_peak(key: Key, peak: MemoryPeak, cause: EpisodeCause, overview: Overview | None) -> Answer:
     lines = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)]
     episode = cause.episode
     if episode is not None and not coincides(episode, peak):
@@ -181,6 +183,9 @@ def _of_peak(key: Key, peak: MemoryPeak, cause: EpisodeCause) -> Answer:
         lines.append(("also", _in_short(episode, dated=False)))
     recommend = f"piriscale recommend --node {key[0]} --workload {key[1]} --fixed"
     remedy = Remedy("see the limits that it would need without raises", recommend)
+    if peak.restored_with:
+        deployment = overview.measures.deployment_of(key) if overview else None
+        remedy = make_restorable(deployment, peak.restored_with, peak.highest)
     if cause.leak:
         remedy = against_leak(*key, cause.leak)
         lines.append(("cause", for_people(str(cause.leak))))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from components.history.ends import describe_lost_raise
 from components.history.explaining.causes import is_part_of
 from components.history.explaining.explanation import Line
 from components.signals.memory_peaks import MemoryPeak
@@ -13,7 +14,9 @@ from schemas.limits import MEMORY
 
 def describe_peak(peak: MemoryPeak) -> str:
     """Return a text such as "peaked at 183 MiB, above its baseline of 64 MiB; raised in time"."""
-    result = describe_kills(peak.oom_kills, None, None) if peak.oom_kills else "raised in time"
+    result = "checkpointed above the limit that a restore gets" if peak.restored_with else "raised in time"
+    if peak.oom_kills:
+        result = describe_kills(peak.oom_kills, None, None)
     return f"peaked at {MEMORY.words(peak.highest)}, above its baseline of {MEMORY.words(peak.baseline)}; {result}"
 
 
@@ -30,7 +33,9 @@ def duration_of(peak: MemoryPeak) -> str:
 def lines_of_peak(peak: MemoryPeak) -> Iterator[Line]:
     """Yield the answer of `why`, below its headline. Until a peak has ended, it may be the beginning of a leak."""
     yield "lasted", duration_of(peak)
-    if not peak.oom_kills:
+    if peak.restored_with:
+        yield "result", f"it ran until its checkpoint, but {describe_lost_raise(peak.restored_with)}"
+    elif not peak.oom_kills:
         result = "the raise has kept it running so far" if peak.lasted_ms is None else "the raise saved it"
         yield (
             "result",

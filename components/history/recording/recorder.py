@@ -12,6 +12,7 @@ from prometheus_client import Metric
 from broker.bus import Delivery, Subscription
 from components.config.settings import Settings
 from components.history import unwritten
+from components.history.ends import RecordedEnd
 from components.history.entries import RemarkEntry, Scaling, text_of
 from components.history.outages import RecordedOutage
 from components.history.recording.agent_logs import AgentLogs, Witnessed, of_outage
@@ -196,7 +197,7 @@ class Recorder(Component):
         self._note_changes(self._time_of(message))
         self._note_usage(message)
         for event in self._logs.update(message, self._now.epoch_ms, self._oldest_ms):
-            self._add_event(event, is_late=True)
+            self._add_event(self._with_checkpointed_memory(event), is_late=True)
         if isinstance(message, ComponentStatus):
             status = self.overview.components.get((message.component, message.instance), message)
             self._add_outages(self._attendance.hear(status, self._now.epoch_ms))
@@ -243,6 +244,20 @@ class Recorder(Component):
         with suppress(StorageError):  # the next write reports it
             for kill in self._store.bodies(EntryKind.KILL, wanted, Kill.of_stored):
                 self.overview.record.kills.recall(kill)
+
+    def _with_checkpointed_memory(self, event: Witnessed) -> Witnessed:
+        """Add to a failed restore the peak that explains it. The checkpoint may be days old."""
+        end = event.body
+        if not (isinstance(end, RecordedEnd) and end.checkpointed_at):
+            return event
+        checkpointed_at = event.at_ms - (end.at - end.checkpointed_at)
+        self._write()
+        with suppress(StorageError):  # the next write reports it
+            wanted = Filter(limit=1, node=end.node, workload=end.workload_id, until_ms=checkpointed_at)
+            for peak in self.peaks(wanted):
+                if peak.exceeds_restore(checkpointed_at, end.memory_limit):
+                    return event._replace(body=end.model_copy(update={"checkpointed_memory": peak.highest}))
+        return event
 
     def _catch_up(self) -> None:
         if not self._databases:

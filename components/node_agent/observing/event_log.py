@@ -15,7 +15,7 @@ from components.node_agent.observing.failed_ends import FailedEnds
 from components.node_agent.observing.kill_reports import KillReports
 from components.node_agent.observing.observe import Observation
 from components.node_agent.oom.store import KillStore, Witnessed
-from components.node_agent.runtime import Container, ContainerRuntime, CountedKills, OomKills
+from components.node_agent.runtime import Container, ContainerRuntime, CountedKills, OomKills, RestoreFailed
 from components.node_agent.work import call, explain
 from components.runtime.component import Instant, Output
 from components.runtime.signs_of_life import LastSign, Pulse, kernel_boot
@@ -129,6 +129,11 @@ class EventLog:
         self._has_looked_back = True
         ask = partial(self._runtime.ended_between, self._outage.since / 1000 - LOOK_BACK_S, self._began_ms / 1000)
         return [call("missed ends", ask, self._take_missed_ends, self._cannot_look_back)]
+
+    def add_failed_restore(self, notice: RestoreFailed, _now: Instant) -> list[Output]:
+        """Keep a failed restore as a failed end."""
+        self._add_ends(self._ends.among([notice.container]))
+        return []
 
     @property
     def due_at(self) -> float:

@@ -14,6 +14,8 @@ REPORTED_WITHIN_S: Final = 60.0
 """Podman reports the end of a run within this time after its container has left the list."""
 _PLANNED_EXITS: Final = (124, 130)
 """The exit codes of `timeout` and of SIGINT."""
+RESTORE_FAILED: Final = 125
+"""The exit code of `podman container restore`. The container itself keeps the code 0 of its checkpoint."""
 
 
 class FailedEnds:
@@ -38,7 +40,8 @@ class FailedEnds:
 
     def among(self, ended: Iterable[Container]) -> list[FailedEnd]:
         """Return the failed ends among these ended runs."""
-        return [self._event(run) for run in ended if _is_failure(run) and self._is_watched(run)]
+        failed = (run for run in ended if _is_failure(run) and self._is_watched(run))
+        return [_of_restore(run) if run.restore_failed_at else self._event(run) for run in failed]
 
     def _event(self, run: Container) -> FailedEnd:
         created_with = (run.created_with or NO_LIMITS).memory_limit
@@ -59,7 +62,23 @@ class FailedEnds:
         )
 
 
+def _of_restore(run: Container) -> FailedEnd:
+    return FailedEnd(
+        id=f"{run.id[:12]}-{run.restore_failed_at}",
+        workload_id=run.name,
+        image_id=run.image_id[:256],
+        at=run.restore_failed_at or 0,
+        exit_code=RESTORE_FAILED,
+        memory_limit=(run.starts_with or NO_LIMITS).memory_limit,
+        failed_restore=True,
+        checkpointed_at=run.ended_at,
+        deployment=run.deployment,
+    )
+
+
 def _is_failure(run: Container) -> bool:
+    if run.restore_failed_at:
+        return True
     # Many programs answer the signal of `podman stop` with an error code, which is no failure.
     is_planned = run.was_stopped or run.exit_code in _PLANNED_EXITS
     return bool(run.ended_at and run.exit_code) and has_failed(run) and not is_planned

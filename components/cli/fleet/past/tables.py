@@ -61,6 +61,8 @@ _CAUSES: Final = frozendict(
         "MAY_HANG": "perhaps hanging",
         "COLLECTOR": "collecting garbage",
         "NOT_RECORDED": "without a recorded cause",
+        "RESTORE_TOO_LARGE": "in a restore that lacked memory",
+        "RESTORE": "in a restore",
         "FULL_SHM": "with a full /dev/shm",
         "HEAP": "likely with a full heap",
         "HEAP_OR_ERROR": "with a full heap or another error",

@@ -1,6 +1,7 @@
 """Reads a container from what Podman's API says about it. This module does no I/O."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any, Final
@@ -90,6 +91,19 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         labels=config.get("Labels") or {},
         program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )
+
+
+def after_restore(container: Container, body: Mapping[str, Any], at_ms: int) -> Container | None:
+    """Return a checkpointed container with the failure of its restore at `at_ms`, or None if `body` shows none.
+
+    Podman's event is the same for a failure. But a success sets `Restored`, which only a later end can undo.
+    """
+    state = body.get("State") or {}
+    finished_at = epoch_ms(str(state.get("FinishedAt") or ""))
+    if state.get("Restored") or finished_at > at_ms:
+        return None
+    # A script may have started it afresh by now, which leaves the time of the checkpoint as it is.
+    return replace(container, restore_failed_at=at_ms, ended_at=finished_at or None)
 
 
 def _end_of_run(started_at: int, finished_at: int) -> int | None:

@@ -20,13 +20,14 @@ from broker.backoff import pause_after
 from components.node_agent.errors import ContainerRuntimeError, RuntimeUnavailableError
 from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
-from components.node_agent.podman.api.containers import exit_code_in
+from components.node_agent.podman.api.containers import after_restore, exit_code_in
 from components.node_agent.podman.api.rest import EVENTS_OVERLAP_S, PodmanRest
 from components.node_agent.runtime import (
     Container,
     ContainersChanged,
     ContainerState,
     Notice,
+    RestoreFailed,
     RuntimeFound,
     RuntimeLost,
     workload_name,
@@ -53,7 +54,8 @@ SIGNALS: Final = ("kill", STOP)
 """These change nothing by themselves, but explain a death that follows. Podman 4.3 omits half of the stops."""
 NETWORK_CHANGES: Final = ("connect", "disconnect")
 """These events of a network are about a container. Its others are not."""
-STARTS: Final = ("start", "restore")
+RESTORE: Final = "restore"
+STARTS: Final = ("start", RESTORE)
 CHECKPOINT: Final = "checkpoint"
 """A checkpoint ends a run without a death. A restore is reported instead of a start, even if it fails."""
 _CHANGES_OF_STATE: Final = ("create", *STARTS, "died", CHECKPOINT, "remove", "rename", "pause", "unpause")
@@ -96,14 +98,31 @@ def _caused(signal: Container, death: Container) -> bool:
 
 def failed_between(rest: PodmanRest, catalog: Catalog, since: float, until: float) -> list[Container]:
     """Return the newest runs that failed between two past times. Raises ContainerRuntimeError."""
-    events = rest.past_events(("died", STOP), since)[-EVENTS_REMEMBERED:]
+    events = rest.past_events(("died", STOP, RESTORE), since)[-EVENTS_REMEMBERED:]
     stops = [from_event(event) for event in events if event["Action"] == STOP]
     deaths = [from_event(event) for event in events if event["Action"] == "died"]
     failed = [dead for dead in deaths if dead.exit_code and since <= dead.started_at / 1000 <= until]
-    return [
+    runs = [
         replace(_described(catalog, dead), was_stopped=any(_caused(stop, dead) for stop in stops))
         for dead in failed[-RECALLED_MAX:]
     ]
+    restores = [from_event(event) for event in events if event["Action"] == RESTORE]
+    missed = [restore for restore in restores if since <= restore.started_at / 1000 <= until]
+    failed_restores = (_failed_restore(rest, catalog, restore) for restore in missed[-RECALLED_MAX:])
+    return [*runs, *filter(None, failed_restores)]
+
+
+def _failed_restore(rest: PodmanRest, catalog: Catalog, restore: Container) -> Container | None:
+    """Return the container of a restore's event, if the restore of a checkpoint is known to have failed.
+
+    Podman also writes the event if there is no checkpoint, as for a script that tries a restore before each start.
+    """
+    known = catalog.last_known(restore.id)
+    with suppress(ContainerRuntimeError):
+        container = known if known and known.is_checkpointed else catalog.inspect(restore.id)
+        if container.is_checkpointed:
+            return after_restore(container, rest.inspect(restore.id), restore.started_at)
+    return None
 
 
 def _described(catalog: Catalog, dead: Container) -> Container:
@@ -254,6 +273,8 @@ class EventWatcher:
         if action in SIGNALS:
             self._deaths.signalled(container, nanos / 1e9, is_stop=action == STOP)
             return
+        if action == RESTORE and (failed := _failed_restore(self._rest, self._catalog, container)):
+            self._notify(RestoreFailed(failed))
         if action in NETWORK_CHANGES:
             with suppress(ContainerRuntimeError):
                 self._catalog.renew_addresses(container.id)

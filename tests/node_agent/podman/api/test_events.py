@@ -5,6 +5,7 @@ import queue
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from itertools import takewhile
 from types import SimpleNamespace
 
 import pytest
@@ -12,7 +13,14 @@ import pytest
 from components.cli.demo.private_podman import PrivatePodman
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api import events, rest
-from components.node_agent.runtime import ContainersChanged, CountedKills, Notice, RuntimeFound, RuntimeLost
+from components.node_agent.runtime import (
+    ContainersChanged,
+    CountedKills,
+    Notice,
+    RestoreFailed,
+    RuntimeFound,
+    RuntimeLost,
+)
 from schemas.messages.node import NodeSnapshot
 from tests.fixtures.podman import MakeBox
 from tests.node_agent.cgroup.test_cgroups import ID
@@ -122,6 +130,56 @@ def test_a_checkpoint_and_a_failed_restore_are_noticed_although_nothing_has_died
     watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
     assert watched.until(ContainersChanged) == ContainersChanged(urgent=is_urgent)
     assert [container.is_checkpointed for container in watched.runtime.cached()] == [True]
+    watched.stop()
+    podman.close()
+
+
+def _iso(epoch_s):
+    return datetime.fromtimestamp(epoch_s, UTC).isoformat()
+
+
+@pytest.mark.parametrize("agent_was_away", [False, True])
+@pytest.mark.parametrize(
+    ("state", "finished_ago_s", "has_failed"),
+    [
+        pytest.param({"Status": "exited", "Checkpointed": True}, 20, True, id="failed"),
+        pytest.param({"Status": "exited"}, 20, False, id="it had no checkpoint"),
+        pytest.param({"Status": "running"}, 20, False, id="it was running"),
+        pytest.param({"Status": "running", "Restored": True}, 20, False, id="restored"),
+        pytest.param({"Status": "exited", "Restored": True}, 2, False, id="restored, and ended at once"),
+        pytest.param({"Status": "exited", "Checkpointed": True}, 0, False, id="restored, and checkpointed again"),
+    ],
+)
+def test_the_state_after_a_restore_shows_its_failure(tmp_path, state, finished_ago_s, has_failed, agent_was_away):
+    """Podman 4.3.1 writes the same event for a restore that the kernel has killed."""
+    podman, now = NewerPodman(tmp_path, "4.3.1"), int(time.time())
+    podman.inspected = {"State": {"StartedAt": _iso(now - 60), "FinishedAt": _iso(now - finished_ago_s), **state}}
+    podman.events = [{"Actor": {"ID": ID}, "Action": "restore", "timeNano": (now - 1) * 10**9}]
+    runtime = PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path)
+    if agent_was_away:
+        failed = runtime.ended_between(now - 10, now)
+        runtime.close()
+    else:
+        watched = Watched(runtime)
+        notices = takewhile(lambda notice: not isinstance(notice, ContainersChanged), iter(watched.next, None))
+        failed = [notice.container for notice in notices if isinstance(notice, RestoreFailed)]
+        watched.stop()
+    podman.close()
+    times = [(container.restore_failed_at, container.ended_at) for container in failed]
+    assert times == [(1000 * (now - 1), 1000 * (now - 20))] * has_failed
+
+
+@pytest.mark.parametrize(("state", "has_failed"), [({}, True), ({"Restored": True}, False)])
+def test_a_restore_has_failed_if_the_checkpointed_container_was_started_instead(tmp_path, state, has_failed):
+    podman, now = NewerPodman(tmp_path, "4.3.1"), int(time.time())
+    podman.inspected = {"State": {"Status": "exited", "Checkpointed": True}}
+    runtime = PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path)
+    runtime._catalog.inspect(ID)
+    podman.inspected = {"State": {"Status": "running", "FinishedAt": _iso(now - 20), **state}}
+    podman.events = [{"Actor": {"ID": ID}, "Action": "restore", "timeNano": (now - 1) * 10**9}]
+    watched = Watched(runtime)
+    watched.until(RuntimeFound)
+    assert isinstance(watched.next(), RestoreFailed) is has_failed
     watched.stop()
     podman.close()
 
