@@ -288,11 +288,12 @@ def _why_left_to_node(facts: Facts, event: PerfEvent, finding: BottleneckFinding
 
 
 def _only_streams_files(event: PerfEvent) -> bool:
-    """Return whether its waits for memory are only for dropping page cache, and its application is not late."""
+    """Return whether its application is not late, and nothing shows that it waits for more than dropping cache.
+
+    The sample that reports a fast growth may have no counts. Those of a lasting shortage have them.
+    """
     strain = event.strain or Strain()
-    if strain.memory_refaults is None or not _is_by_kernel(event):
-        return False
-    return not (strain.memory_limit_hits or strain.oom_kills or cache_is_short(strain))
+    return _is_by_kernel(event) and not (strain.memory_limit_hits or strain.oom_kills or cache_is_short(strain))
 
 
 def next_limit(facts: Facts, name: str, too_low: int = 0) -> int:
