@@ -172,6 +172,19 @@ def test_it_follows_a_donor_down():
     assert node.highs["donor"].level == node.limits(MEMORY)["donor"] - 32 < 480
 
 
+@pytest.mark.parametrize("limit", [64, 120, 200, 1024])
+def test_a_slow_peak_keeps_it_while_a_neighbour_has_unused_memory(limit):
+    """The band of most limits is wider than the margin."""
+    node = Braked(node_mib=limit + 512, memory=limit, most={MEMORY: 4 * limit})
+    node.add("donor", memory=512, least={MEMORY: 64})
+    node.run(1)
+    for mib in range(limit // 2, limit + 100):
+        node.peak(mib, 0.02)
+        assert node.high.level, f"no brake at {mib} of {node.app.limits[MEMORY]} MiB"
+    used, raised = node.peak(limit + 300, 0.3, watched=False)
+    assert used <= raised
+
+
 def test_a_start_does_not_see_it():
     node = Braked(started_at=Node().now)
     assert node.high.level is None

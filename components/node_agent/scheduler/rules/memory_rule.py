@@ -5,6 +5,7 @@
 2. When it grows to within an eighth of its limit, or to within 40 ms of it, its limit is multiplied by `factor`,
    as far as the node has free memory. A raise takes longer on a large node, so that time is at least 0.2 ms for
    each container of the node. Once it has grown into its margin, it needs its usage plus two margins.
+   With a brake, the first of them is at least the brake's band, so that the brake can stay above the usage.
 3. If free memory does not cover that need, its neighbours give what they hold above what they keep, the largest
    surplus first. They give for the need alone, and only preallocation goes for the multiplication too.
    Lenders come last. That takes an action, so they are proposed to give for the whole multiplication.
@@ -86,8 +87,11 @@ def lowest_safe_limit_now(assumed: AssumedMemory, memory: Memory) -> int:
     return math.ceil(used + memory.unwritten + max(assumed.margin, LOOKAHEAD_S * rate))
 
 
-def need_of(meter: MemoryMeter, factor: float, containers: int, first_raise: int) -> MemoryNeed | None:
-    """Apply rule 2 to one of a node's `containers`. Return None if it has not grown close to its limit."""
+def need_of(meter: MemoryMeter, factor: float, containers: int, first_raise: int, band: int) -> MemoryNeed | None:
+    """Apply rule 2 to one of a node's `containers`. Return None if it has not grown close to its limit.
+
+    `band` is that of its brake, or 0 if it has none.
+    """
     rate = meter.rate
     if not (rate and meter.has_grown):
         return None
@@ -99,8 +103,9 @@ def need_of(meter: MemoryMeter, factor: float, containers: int, first_raise: int
         return None
 
     needed = meter.limit
-    if meter.used + margin(meter) > meter.limit:
-        needed = math.ceil(meter.used + 2 * margin(meter))
+    first_margin = max(margin(meter), band)
+    if meter.used + first_margin > meter.limit:
+        needed = math.ceil(meter.used + first_margin + margin(meter))
     evidence = Evidence(used_memory=meter.reported_usage, growth_mib_s=round(meter.sustained_rate))
     return MemoryNeed(max(wanted, first_raise), min(needed, wanted), evidence)
 

@@ -10,7 +10,7 @@ from components.node_agent.scheduler.ledger import Ledger
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.plan import MEMORY
 from components.node_agent.scheduler.readings import UnreadableError
-from components.node_agent.scheduler.rules import by_action, memory_rule, targets
+from components.node_agent.scheduler.rules import brake, by_action, memory_rule, targets
 from components.node_agent.scheduler.rules.memory_rule import MemoryNeed
 from components.node_agent.scheduler.run import Run
 from components.node_agent.scheduler.steps import brakes
@@ -55,7 +55,9 @@ def _read_need(look: Look, run: Run) -> MemoryNeed | None:
     if run.is_outdated or meter.may_have_grown(total):
         measuring.measure_memory(look, run)
         if meter.limit < (bounds.maximum or 0) and not bounds.proposes:
-            need = memory_rule.need_of(meter, run.member.factor, len(look.permit.members), bounds.first_raise)
+            band = brake.band(meter.limit) if run.brake else 0
+            containers = len(look.permit.members)
+            need = memory_rule.need_of(meter, run.member.factor, containers, bounds.first_raise, band)
         if need is None and run.is_outdated and run.awaited and look.now < run.awaited.until:
             need = run.awaited.need  # The action that makes room for it may have ended.
         run.is_outdated = False
