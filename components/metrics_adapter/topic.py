@@ -8,7 +8,7 @@ from typing import Final
 from cachetools import LRUCache
 
 from broker.bus import Delivery
-from components.metrics_adapter.payloads import PayloadRecord, plain_paths, records_in
+from components.metrics_adapter.payloads import Number, PayloadRecord, plain_paths, records_in
 from components.metrics_adapter.source import Source, SourceError, SourceReading, Spec, some, unit_in
 from components.metrics_adapter.topic_selection import Selection
 from components.metrics_adapter.worst import SILENCE_S, WorstSeries
@@ -99,7 +99,7 @@ class TopicSource(Source):
             # A position would not identify an entry of a list, since the next message may have other entries.
             alike = Counter[Hashable]()
             for number in record.find(path):
-                labels = (record.label(number, "name"), self._selection.labels_of(record, number))
+                labels = (self._entry_name(record, number), self._selection.labels_of(record, number))
                 alike[labels] += 1
                 newest[hash((origin, labels, alike[labels]))] = (number.value, record.stamp_ms)
         if not newest:
@@ -107,6 +107,14 @@ class TopicSource(Source):
                 f"there is no number at {path}; set path to one of: {some(_paths(records)) or 'none'}"
             )
         return _last_key(path), newest
+
+    def _entry_name(self, record: PayloadRecord, number: Number) -> str | None:
+        """Return the name of a number's entry, if the source's path means all entries of a list.
+
+        Any other inner `name` may be that of a single file or request, and would make each message a new series.
+        """
+        means_all_entries = number.short_path != number.path and number.short_path == self.settings.path
+        return record.label(number, "name") if means_all_entries else None
 
 
 def _paths(records: list[PayloadRecord]) -> list[str]:

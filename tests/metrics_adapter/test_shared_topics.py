@@ -87,6 +87,26 @@ def test_an_entry_that_moves_in_its_list_stays_one_series():
 
 
 @pytest.mark.parametrize(
+    ("template", "path"),
+    [
+        ('{"frame": {"name": "NAME", "hz": HZ}}', "frame.hz"),
+        ('{"frames": [{"name": "NAME", "hz": HZ}]}', "frames.0.hz"),
+        ('{"frames": [{"name": "NAME", "hz": HZ}]}', None),
+        ('{"name": "camera", "fields": {"name": "NAME", "hz": HZ}}', "hz"),
+        ('camera name="NAME",hz=HZ', "hz"),
+    ],
+    ids=["an inner object", "a position", "the only number", "a field of Telegraf", "a string of line protocol"],
+)
+def test_the_name_of_each_piece_of_work_begins_no_series(template, path):
+    """Otherwise the worst value would hide all later ones, and lateness would never be confirmed."""
+    adapter = AdapterDriver(topic="robot", as_="fps", **{"path": path} if path else {})
+    rates = [5, 6, 7, 30]
+    messages = [template.replace("NAME", f"image-{hz}.jpg").replace("HZ", str(hz)) for hz in rates]
+
+    assert [sample["fps"] for message in messages for sample in adapter.receive("robot", message)] == rates
+
+
+@pytest.mark.parametrize(
     ("payload", "labels", "found"),
     [
         ('{"state": "ok", "cams": [{"state": "off", "hz": 0}, {"hz": 30}]}', {"state": "ok"}, 30),
