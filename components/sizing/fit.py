@@ -69,14 +69,16 @@ def fit(
     *,
     foreseen: Sequence[Moment] = (),
     while_growing: bool = False,
+    in_modes: Mapping[str | None, Sequence[Claim]] = frozendict(),
 ) -> Fit:
     """Judge the claims on "cpu_limit" or "memory_limit" of one node, as if each need were `growth` times as high.
 
     Workloads that the moments list but that have no claim do not count. The `foreseen` moments were not seen, but
     must fit as well. With `while_growing`, peaks of memory that meet may also grow at the same time.
+    `in_modes` has the same claims for each mode of the vehicle, if some keep less than their baselines there.
     """
     at_rest = [_taken(limit, claim, claim.typical, growth) for claim in claims]
-    required = sum(at_rest)
+    required = min([sum(at_rest), *_totals_in_modes(limit, in_modes, None, {}, growth)])
     worst_moment = None
     worst_needs = {}
     for moment, needs in _situations(claims, moments, foreseen):
@@ -84,6 +86,7 @@ def fit(
             _taken(limit, claim, needs[claim.name], growth) if claim.name in needs else resting
             for claim, resting in zip(claims, at_rest, strict=True)
         )
+        total = min([total, *_totals_in_modes(limit, in_modes, moment, needs, growth)])
         if while_growing and limit == "memory_limit":
             total += _kept_by_growing_neighbours(claims, needs, growth)
         if total > required:
@@ -114,6 +117,19 @@ def _situations(
         yield moment, moment.needs
     for claim in claims:
         yield _moment_of_peak(claim, moments), {claim.name: claim.peak}
+
+
+def _totals_in_modes(
+    limit: str,
+    in_modes: Mapping[str | None, Sequence[Claim]],
+    moment: Moment | None,
+    needs: Mapping[str, int],
+    growth: float,
+) -> Iterator[int]:
+    """Yield what the claims take in the mode of a moment. Needs without a moment may have come in any mode."""
+    for mode, claims in in_modes.items():
+        if moment is None or moment.mode == mode:
+            yield sum(_taken(limit, claim, needs.get(claim.name, claim.typical), growth) for claim in claims)
 
 
 def _moment_of_peak(claim: Claim, moments: Iterable[Moment]) -> Moment | None:

@@ -66,6 +66,72 @@ def test_an_idle_baseline_that_blocks_a_neighbour_fails(tmp_path, cpus, fails):
     ] * fails
 
 
+TWO = ("maps", "nav")
+PEAKS = {
+    "memory": ({"mem_limit": "300m"}, {"memory": 200}),
+    "cpu": ({"cpus": "1.6"}, {"cpu": 650}),
+}
+"""For each resource, a baseline of `maps`, and a peak of `nav` that does not fit beside all of it."""
+
+
+@pytest.mark.parametrize("resource", PEAKS)
+@pytest.mark.parametrize(
+    ("labels", "fails"),
+    [
+        ({"piriscale.lend": "true"}, False),
+        ({"piriscale.lend": "true", "piriscale.priority": "90"}, True),
+        ({"piriscale.lend": "true", "piriscale.observe": "true"}, True),
+        ({"piriscale.lend": "true", "piriscale.cpu-min": "1.5", "piriscale.memory-min": "280Mi"}, True),
+        ({}, True),
+    ],
+    ids=["a lender", "one with a higher priority", "an observed one", "one with a high minimum", "no lender"],
+)
+def test_a_peak_may_take_what_a_neighbour_lends(tmp_path, resource, labels, fails):
+    baseline, peak = PEAKS[resource]
+    car = driven(tmp_path / "car", lambda vehicle: vehicle.run(8, nav=peak), names=TWO)
+
+    found = check(tmp_path, car, **services(TWO, maps=baseline | {"labels": SERVICE | labels}))
+
+    assert ["the node lacks" in warning for warning in found["warnings"]] == [True] * fails
+    assert any("only because of what maps can lend" in note for note in found["notes"]) is not fails
+
+
+@pytest.mark.parametrize("resource", PEAKS)
+@pytest.mark.parametrize(
+    ("mode", "has_moments", "fails"),
+    [("parking", True, False), ("driving", True, True), ("parking", False, False)],
+)
+def test_a_peak_may_take_what_its_mode_takes_from_a_neighbour(tmp_path, resource, mode, has_moments, fails):
+    baseline, peak = PEAKS[resource]
+    car = driven(tmp_path / "car", lambda vehicle: vehicle.run(8, mode, nav=peak), names=TWO)
+    if not has_moments:
+        with closing(sqlite3.connect(car / SIZING)) as database, database:
+            database.execute("DELETE FROM nodes")
+    configuration = capping(tmp_path, 'cpu = "200m", memory = "64Mi"')
+
+    warnings = check(tmp_path, car, configuration, **services(TWO, maps=baseline))["warnings"]
+
+    assert ["the node lacks" in warning for warning in warnings] == [True] * fails
+
+
+def test_a_mode_frees_no_memory_if_its_maximum_would_kill(tmp_path):
+    car = driven(tmp_path / "car", lambda vehicle: vehicle.run(8, "parking", nav=200), names=TWO)
+    configuration = capping(tmp_path, 'memory = "20Mi"')
+
+    [warning] = check(tmp_path, car, configuration, **services(TWO, maps={"mem_limit": "300m"}))["warnings"]
+
+    assert "the node lacks 112 MiB" in warning
+
+
+def capping(folder, maximum):
+    """A configuration for a node with the room `ROOM`, on which `maps` has this maximum while parking."""
+    (configuration := folder / "piriscale.toml").write_text(
+        'node_agent.capacity = { cpu = "2", memory = "656Mi" }\n'
+        f'policy = [{{ workload = "maps", mode = "parking", max = {{ {maximum} }} }}]'
+    )
+    return configuration
+
+
 def test_a_container_without_data_takes_its_baseline(tmp_path):
     declared = services((*NAMES, "new"), new={"mem_limit": "100m"})
     [warning] = check(tmp_path, driven(tmp_path / "car", in_turns), **declared)["warnings"]

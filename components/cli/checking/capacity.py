@@ -1,7 +1,7 @@
 """Judges whether declared containers fit their node together, by the rule that `recommend` uses."""
 
-from collections.abc import Iterator, Sequence
-from itertools import cycle, islice
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, cycle, islice
 from typing import Final
 
 from components.cli.advice.whole_node import as_room, configured_room
@@ -14,6 +14,7 @@ lazy from components.cli.advice.fleet_nodes import FleetNodes
 lazy from components.cli.advice.moments import describe
 lazy from components.cli.checking.evidence import Evidence
 lazy from components.cli.checking.maxima import maximum_of
+lazy from components.cli.checking.yielding import claims_in_mode
 lazy from components.sizing.fit import Claim, fit
 
 NAMED_MAX: Final = 3
@@ -52,7 +53,7 @@ def judge_capacity(
         if together > rooms[limit]:
             _report_baselines(findings, limit, baselines, rooms[limit])
         elif nodes and claims:
-            _judge_moments(findings, limit, claims, nodes, together, rooms[limit])
+            _judge_moments(findings, settings, limit, claims, nodes, all_baselines=together, room=rooms[limit])
 
 
 def _report_baselines(
@@ -101,16 +102,26 @@ def _claims(settings: Settings, evidence: Evidence, limit: str) -> Iterator[Clai
 
 def _judge_moments(
     findings: Findings,
+    settings: Settings,
     limit: str,
     claims: Sequence[tuple[Claim, Declared]],
     nodes: FleetNodes,
+    *,
     all_baselines: int,
     room: int,
 ) -> None:
     kind = ROOMS[limit]
     without_data = all_baselines - sum(claim.baseline or 0 for claim, _ in claims)
     others = Claim(name="", baseline=without_data, maximum=without_data)
-    peak = fit(limit, [others, *(claim for claim, _ in claims)], nodes.moments(limit))
+    whole = [others, *(claim for claim, _ in claims)]
+    moments = nodes.moments(limit)
+    peak = fit(limit, whole, moments)
+    if peak.lacks(room):
+        modes = {None, *settings.known_modes, *(moment.mode for moment in moments)}
+        in_modes = {mode: [others, *claims_in_mode(settings.in_mode(mode), limit, claims)] for mode in modes}
+        peak = fit(limit, whole, moments, in_modes=in_modes)
+        if not peak.lacks(room):
+            _note_givers(findings, limit, set(chain(*in_modes.values())).difference(whole))
     if peak.lacks(room):
         containers = {claim.name: container for claim, container in claims}
         neediest = containers[next(iter(peak.raised))]
@@ -128,3 +139,14 @@ def _judge_moments(
             f"whether the {kind.noun} peaks of {some_of(peak.untimed)} come together with others is not known, "
             "so the node was checked for one peak at a time",
         )
+
+
+def _note_givers(findings: Findings, limit: str, lowered: Iterable[Claim]) -> None:
+    """Only the worst moments are kept, so they may hide a lower peak at which nobody gave."""
+    names = some_of(sorted({claim.name for claim in lowered}))
+    findings.note(
+        "",
+        "",
+        f"the {ROOMS[limit].noun} limits fit only because of what {names} can lend or must give up in a mode; "
+        "a peak at another time may find less room",
+    )
