@@ -69,7 +69,7 @@ class Allowance:
 
         On a node of 2000m, a usage of 200m sets it to 300m. It stays while the usage is 100m to 300m.
         """
-        # If a container has ended, has got its limits or is outranked, there is no reason to wait before a fall.
+        # If a container has ended, has got its limits, borrows or is outranked, the allowance falls at once.
         all_still_count = self.containers <= containers and self.cpu_users <= cpu_users
         wait_s = UNUSED_S if all_still_count else 0.0
         levels = (

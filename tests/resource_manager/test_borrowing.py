@@ -52,6 +52,16 @@ def test_what_a_job_borrows_stays_available_also_after_a_restart_and_a_release(l
     assert lent.validate("a-2", "nav", cpu=6800).allowed
 
 
+@pytest.mark.parametrize(("shares", "is_set_aside"), [(2, False), (1024, True)])
+def test_nothing_stays_set_aside_for_a_job_without_a_limit_once_it_borrows(kept, shares, is_set_aside):
+    high = OwnPolicy(workload_class="background", priority=90)
+    unlimited = job(None, shares, policy=high).model_copy(update={"usage": Amount(cpu=2000)})
+    kept.snapshot(unlimited, nav(1000))
+    assert kept.capacity().ceiling.cpu < 5000
+    kept.deliver(plan(baseline=None, given=None))
+    assert (kept.capacity().ceiling.cpu < kept.capacity().allocatable.cpu) == is_set_aside
+
+
 @pytest.mark.parametrize(
     ("containers", "why"),
     [

@@ -212,7 +212,9 @@ class UnitOfWork:
             usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))
         before = self.live.allowances.get(node.node) or Allowance()
         shares = self.shares(node.node) if room.unlimited else {}
-        cpu_users = frozenset(name for name, part in shares.items() if part.cpu_by_use)
+        records = self.ledger.workloads_of(node.node) if shares else ()
+        borrowers = {record.name for record in records if record.borrows_above is not None}
+        cpu_users = frozenset(name for name, part in shares.items() if part.cpu_by_use) - borrowers
         allowance = before.following(usage, by_usage, room.total, self.now.monotonic, cpu_users)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
