@@ -9,6 +9,7 @@ LOW = {"priority": 10}
 JOB = {"cpu_role": "job"}
 PROTECTED = {"protected": True}
 BACKGROUND = JOB | {"priority": 0, "most": {}, "counts_up_to": {CPU: 200}, "most_borrowed": 1800}
+BELOW_FLOOR = {"ranges": {CPU: {"need": 200, "need_kind": "FLOOR"}}}
 TWO_PROCESSORS = {"processors": 2, "usable_cpu": 1800, "long_waiting_share": 0.25}
 
 
@@ -131,6 +132,16 @@ TABLE = {
         },
         TWO_PROCESSORS | {"cpu": 1900},
         [],
+    ),
+    "a service below its floor may use the node's margin, as one above it may": (
+        {"app": Container(cpu=100, terms=BELOW_FLOOR)},
+        {"cpu": 100, "for_queues": 500},
+        ["propose app 100 > 200 for NEED"],
+    ),
+    "a job below its floor may not": (
+        {"job": Container(cpu=100, terms=BELOW_FLOOR | JOB)},
+        {"cpu": 100, "for_queues": 500},
+        ["propose job 100 > 100 for NEED", "refuse job at 100 by NODE"],
     ),
     "an unused raise is proposed back after its time": (
         {"app": Container(cpu=800, terms={"ranges": {CPU: {"restore_after_s": 0.5}}})},

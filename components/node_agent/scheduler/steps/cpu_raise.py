@@ -170,7 +170,6 @@ def _note_given(look: Look, equals: frozenset[str]) -> None:
 
 def _budget_for(ledger: Ledger, request: _Request, limit: int) -> Budget:
     """Return the budget in which the taker holds only the CPU that it may count on."""
-    permit = ledger.look.permit
     taker_id = request.run.id
     budget = ledger.planned_budget(taker_id)
     own = budget.allocated[taker_id]
@@ -180,9 +179,16 @@ def _budget_for(ledger: Ledger, request: _Request, limit: int) -> Budget:
     elif claim and own == claim["found"].get(CPU):
         # An update is replacing the watcher's value. What it takes away may be pending for another workload.
         own = max(limit, claim["limits"].get(CPU, own))
-    if request.is_need and permit.members[taker_id].cpu_role == "service":
-        budget = replace(budget, node=budget.node + permit.for_queues)
+    if request.is_need:
+        budget = budget_for_need(ledger.look, budget, taker_id)
     return budget.having({taker_id: own})
+
+
+def budget_for_need(look: Look, budget: Budget, container_id: str) -> Budget:
+    """Return the CPU budget for a need of the permit. That of a service may also use the node's margin."""
+    if look.permit.members[container_id].cpu_role != "service":
+        return budget
+    return replace(budget, node=budget.node + look.permit.for_queues)
 
 
 def _transfer(neighbours: Reallocation, request: _Request) -> Transfer:

@@ -11,7 +11,7 @@ from components.node_agent.scheduler.rules import cpu_rule, room
 from components.node_agent.scheduler.rules.budget import is_worth
 from components.node_agent.scheduler.rules.refusals import refusal_of
 from components.node_agent.scheduler.run import Run
-from components.node_agent.scheduler.steps.cpu_raise import raise_cpu
+from components.node_agent.scheduler.steps.cpu_raise import budget_for_need, raise_cpu
 from components.node_agent.scheduler.writes import Change
 from schemas.limit_status import Rule
 from schemas.proposals import FLOOR_RANK, Purpose
@@ -46,6 +46,8 @@ def _make_room_and_propose(look: Look, container_id: str, name: str, need: int) 
     member = look.permit.members[container_id]
     priority = FLOOR_RANK if room.is_below_floor(member, name) else member.priority
     budget = ledger.planned_budget(container_id).having({container_id: before})
+    if name == CPU:
+        budget = budget_for_need(look, budget, container_id)
     neighbours = Reallocation(ledger, ledger.within_host(budget, need - before))
     if neighbours.budget.attainable(container_id) < need:
         if neighbours.awaits_preallocation():
