@@ -11,7 +11,9 @@ from schemas.limits import Limits
 from schemas.units import BYTES_PER_MIB, CPU_LIMIT_MIN, LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 CPU_OPTIONS: Final = ("--cpus", "--cpu-quota", "--cpu-period")
-MEMORY_OPTIONS: Final = ("--memory", "--memory-swap", "--memory-reservation")
+COMPARED_OPTIONS: Final = ("--memory-swap", "--memory-reservation")
+"""These are no limits, and are only compared with `--memory`. One whose variable is not set is left out."""
+MEMORY_OPTIONS: Final = ("--memory", *COMPARED_OPTIONS)
 
 _NUMBER: Final = r"\+?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:e[-+]?[0-9]{1,2})?"
 _CPUS: Final = re.compile(_NUMBER, re.IGNORECASE)

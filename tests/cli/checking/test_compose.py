@@ -135,3 +135,16 @@ def test_variables_that_differ_for_each_service_cannot_take_long(check):
     shared = f"x-ports: &ports [{', '.join(f'"$A-{"x" * 3000}{number}"' for number in range(100))}]\nservices:\n"
     services = "".join(f"  s{n}: {{image: a, environment: [A={n}], ports: *ports}}\n" for n in range(1000))
     assert "the values with variables add up to more than" in check({"c.yaml": shared + services}).errors[0]
+
+
+@pytest.mark.parametrize(
+    "keys", ["mem_reservation: '${GATE_NO}'", "deploy: {resources: {reservations: {memory: '${GATE_NO}'}}}"]
+)
+def test_the_variable_of_a_reservation_need_not_be_set(check, monkeypatch, keys):
+    files = {"c.yaml": image(f"mem_limit: 64m, {keys}")}
+    unset = check(files)
+    assert (unset.code, unset.errors) == (0, [])
+    assert memory_of(unset) == 64
+
+    monkeypatch.setenv("GATE_NO", "1g")
+    assert "below the reservation" in check(files).errors[0]

@@ -204,3 +204,13 @@ def test_words_are_split_as_quadlet_does(value, words):
 def test_a_name_that_is_too_long_for_piriscale_is_reported(check, labels, code):
     found = check({"a.container": f"{HEAD}Memory=64m\nContainerName={'a' * 129}\n{labels}"})
     assert found.code == code and "1 to 128 characters" in str(found.warnings + found.notes)
+
+
+@pytest.mark.parametrize(("option", "refused"), [("--memory-reservation", "1g"), ("--memory-swap", "32m")])
+def test_the_variable_of_a_reservation_or_of_swap_need_not_be_set(check, monkeypatch, option, refused):
+    files = {"nav.container": HEAD + f"PodmanArgs=--memory=64m {option}=${{GATE_NO}}"}
+    unset = check(files)
+    assert (unset.code, memory_of(unset)) == (0, {"systemd-nav": 64})
+
+    monkeypatch.setenv("GATE_NO", refused)
+    assert check(files).code == 2

@@ -10,7 +10,7 @@ from yaml.constructor import SafeConstructor
 
 from components.cli.readers.compose.layers import RESET, Project, Value, last_at, values_at
 from components.cli.readers.declared import Findings
-from components.cli.readers.options import limits_of, value_of
+from components.cli.readers.options import COMPARED_OPTIONS, limits_of, value_of
 from components.config.manifests.places import Place
 from schemas.limits import Limits
 
@@ -63,12 +63,18 @@ def counting(project: Project, layers: Sequence[Place], option: str) -> Value | 
     """Return the value that podman-compose passes on as an option, or None if it passes none."""
     for path in PATHS[option]:
         value = last_at(layers, *path)
+        if value and option in COMPARED_OPTIONS and _has_unset_variable(project, value):
+            return None
         if value is None or not text_of(project, value):
             continue
         # A zero gives way to the next place, except for a memory of "0" in quotes.
         if amount_of(project, option, value) or (option != "--cpus" and isinstance(typed(value.place), str)):
             return value
     return None
+
+
+def _has_unset_variable(project: Project, value: Value) -> bool:
+    return "$" in project.variables.if_set(value.place.scalar, value.layer)
 
 
 def limits_in(project: Project, layers: Sequence[Place]) -> Limits:

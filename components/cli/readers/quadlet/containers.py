@@ -5,7 +5,14 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from components.cli.readers.declared import Declared, Findings, Label
-from components.cli.readers.options import CPU_OPTIONS, MEMORY_OPTIONS, limits_of, published, value_of
+from components.cli.readers.options import (
+    COMPARED_OPTIONS,
+    CPU_OPTIONS,
+    MEMORY_OPTIONS,
+    limits_of,
+    published,
+    value_of,
+)
 from components.cli.readers.quadlet.units import Unit, Units
 from components.config.manifests.places import ManifestError
 from components.views.words.diagnoses import some_of
@@ -176,7 +183,8 @@ class Quadlets:
 
 def _limits(options: Sequence[Option]) -> Limits:
     last = {option.name: option for option in options if option.name.startswith(("--cpu", "--mem"))}
-    values = {name: _value(option) for name, option in last.items() if name not in _OTHER_OPTIONS}
+    unknown = {name for name in COMPARED_OPTIONS if name in last and last[name].value.error}
+    values = {name: _value(option) for name, option in last.items() if name not in _OTHER_OPTIONS | unknown}
     try:
         return limits_of(values)
     except ValueError as error:
