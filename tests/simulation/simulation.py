@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import logging
+import math
 import shutil
 import tempfile
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from typing import Any, Final
 from components.node_agent import meters
 from components.node_agent.observing import sampling
 from components.resource_manager.actions import drift
+from components.resource_manager.records import WorkloadRecord
 from components.runtime.shell import dispatch, outbox
 from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
@@ -22,6 +24,7 @@ from tests.simulation.bus import once
 from tests.simulation.doubt.node import DoubtfulNode
 from tests.simulation.ensemble import EnsembleNode
 from tests.simulation.faults import Faults
+from tests.simulation.processes import IDLE_TICK_S
 from tests.simulation.promise import SharedNode
 from tests.simulation.rest import unrest
 from tests.simulation.scenes import scene_of
@@ -32,6 +35,8 @@ from tests.simulation.world import Note, Violation, World
 
 FOREIGN_S: Final = 9.0
 """How soon limits that others changed are told: a period of metrics, and the slow ticks of idle processes."""
+REPORTED_S: Final = 1.0 + 1.5 * IDLE_TICK_S
+"""How soon the watcher's own change is told: its snapshot waits for a second, and then for the slowest tick."""
 CONTEST_S: Final = (6.0, 20.0)
 """How soon a limit that is changed again is contested, and how long the other must be quiet."""
 LENT_AFTER_S: Final = 10.0
@@ -157,14 +162,31 @@ def _find_foreign_changes(system: System) -> None:
         for name, truth in kernel.containers_by_name.items():
             kernel.change_by_hand(name, Limits(cpu_limit=(truth.limits.cpu_limit or 0) + 70))
     system.world.run(system.world.now + FOREIGN_S)
-    for (node, name), record in ledger.workloads.items() if ledger else ():
-        found = system.kernels[node].containers_by_name.get(name)
-        if found is None or not found.running or (found.id, found.started_at) not in there:
-            continue  # others were started since
-        # A container that has just started may have caused an instant change of memory, whose report is under way.
-        is_wrong = "cpu_limit" in mismatches(record.desired or Limits(), found.limits)
-        if record.sync_state is SyncState.SYNCHRONIZED and is_wrong:
-            raise Violation("at rest", f"8: {node}/{name} is called SYNCHRONIZED {FOREIGN_S:g} s after a change")
-        changing = record.sync_state in (SyncState.DRIFT_DETECTED, SyncState.APPLYING)
-        if (record.actual or Limits()).cpu_limit != found.limits.cpu_limit and not changing:
-            raise Violation("at rest", f"11: {node}/{name} is not seen as it is, {FOREIGN_S:g} s after a change")
+    ended_at = system.world.now
+    due = {key: _seen_by(system, *key) for key in ledger.workloads} if ledger else {}
+    for key in sorted(due, key=due.__getitem__):
+        if due[key] > ended_at:
+            system.world.run(due[key])
+        if key in ledger.workloads:
+            _must_be_seen(system, ledger.workloads[key], there)
+
+
+def _seen_by(system: System, node: str, name: str) -> float:
+    """That is now, unless the watcher has just set the CPU limit, as for a container that starts late."""
+    found = system.kernels[node].containers_by_name.get(name)
+    _, written_at = found.instant.get("cpu_limit", (0, -math.inf)) if found else (0, -math.inf)
+    return max(system.world.now, written_at + REPORTED_S)
+
+
+def _must_be_seen(system: System, record: WorkloadRecord, there: set[tuple[str, int]]) -> None:
+    node, name = record.key
+    found = system.kernels[node].containers_by_name.get(name)
+    if found is None or not found.running or (found.id, found.started_at) not in there:
+        return  # others were started since
+    # A container that has just started may have caused an instant change of memory, whose report is under way.
+    is_wrong = "cpu_limit" in mismatches(record.desired or Limits(), found.limits)
+    if record.sync_state is SyncState.SYNCHRONIZED and is_wrong:
+        raise Violation("at rest", f"8: {node}/{name} is called SYNCHRONIZED {FOREIGN_S:g} s after a change")
+    changing = record.sync_state in (SyncState.DRIFT_DETECTED, SyncState.APPLYING)
+    if (record.actual or Limits()).cpu_limit != found.limits.cpu_limit and not changing:
+        raise Violation("at rest", f"11: {node}/{name} is not seen as it is, {FOREIGN_S:g} s after a change")
