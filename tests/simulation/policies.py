@@ -7,11 +7,13 @@ import math
 from random import Random
 
 from components.config.settings import MonitoringSettings, PolicySettings, StartupSettings
+from components.runtime.shell.status import client_id_of
 from schemas.codec import Cleared
 from schemas.enums import SyncState
 from schemas.limits import CPU, ROOMS, Amount, Limits
 from schemas.messages.allocation import WorkloadDemand
 from schemas.messages.scaling import VehicleMode
+from schemas.topics import Role
 from tests.simulation.background import JOB
 from tests.simulation.bus import once
 from tests.simulation.floors import check_floors_under_pressure
@@ -72,7 +74,15 @@ class Policies:
         if self.has_modes:
             for _ in range(self._rng.randint(1, 6)):
                 self._system.world.at(self._rng.uniform(3, until), self.enter, self._rng.choice((None, *MODES)))
-            self._system.world.at(until + 1, lambda: self.enter(self.mode))
+            self._system.world.at(until + 1, self._repeat)
+
+    def _repeat(self):
+        """A deletion leaves nothing retained, so PolicyManager needs a session at the broker to hear of it."""
+        has_session = client_id_of(Role.POLICY_MANAGER, "main") in self._system.broker.sessions
+        if self.mode is None and not has_session:
+            self._system.world.after(1, self._repeat)
+        else:
+            self.enter(self.mode)
 
     def enter(self, mode):
         self.mode = mode
