@@ -328,7 +328,7 @@ def _cpu(usage: UsageHistogram) -> tuple[int, str]:
         why = f"it was held at its limit {usage.throttled_share:.0%} of the time"
         return limit, f"at least {CPU.words(limit)}: {why}"
     limit = _cpu_limit(needed, 1)
-    why = f"{CPU.words(min(round(needed), limit))} was enough for {PERCENTILE:.0%} of the time"
+    why = f"needed at most {CPU.words(min(round(needed), limit))} for {PERCENTILE:.0%} of the time"
     return limit, why if needed else ""
 
 

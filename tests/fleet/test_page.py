@@ -27,7 +27,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 sleep() {  # as long as this machine needs
     for n in 1 2; do
         for _ in $(seq 60); do
-            [ $(piriscale recommend -c vehicle-$n.toml 2>&1 | grep -c 'was enough') -gt 0 ] && break
+            [ $(piriscale recommend -c vehicle-$n.toml 2>&1 | grep -c 'needed at most') -gt 0 ] && break
             command sleep 1
         done
     done
