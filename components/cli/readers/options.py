@@ -18,7 +18,9 @@ MEMORY_OPTIONS: Final = ("--memory", *COMPARED_OPTIONS)
 _NUMBER: Final = r"\+?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:e[-+]?[0-9]{1,2})?"
 _CPUS: Final = re.compile(_NUMBER, re.IGNORECASE)
 _SIZE: Final = re.compile(rf"(?P<number>{_NUMBER}) ?(?:(?P<prefix>[kmgtp])(?:i?b)?|b?)", re.IGNORECASE | re.ASCII)
-"""Podman takes 256m, 256MB and 256MiB. Since version 5 it refuses 256Mi, and so does Docker Compose."""
+"""Podman takes 256m, 256MB and 256MiB."""
+_SIZE_OF_KUBERNETES: Final = re.compile(rf"{_NUMBER} ?[kmgtp]i", re.IGNORECASE | re.ASCII)
+"""Only Podman 4 takes 256Mi, so such a file stops working when the node is upgraded."""
 _PREFIXES: Final = ("", "k", "m", "g", "t", "p")
 _DEFAULT_PERIOD_US: Final = 100_000
 _MICROSECONDS_MIN: Final = 1000
@@ -71,6 +73,8 @@ def _millicores(text: str) -> int:
 
 
 def _bytes(text: str) -> int:
+    if _SIZE_OF_KUBERNETES.fullmatch(text):
+        raise ValueError(f"Podman 5 and Docker Compose refuse the size {text!r}; write {text[:-1].lower()}")
     match = _SIZE.fullmatch(text)
     if match is None:
         raise ValueError(f"{text[:_QUOTED_MAX]!r} is not a size that Podman reads; write 512m or 2g")

@@ -59,7 +59,7 @@ def test_the_name_of_the_project_is_a_variable(check):
 @pytest.mark.parametrize(
     ("keys", "cause"),
     [
-        ("mem_limit: 512Mi", "'512Mi' is not a size that Podman reads; write 512m or 2g"),
+        ("mem_limit: 512Mi", "Podman 5 and Docker Compose refuse the size '512Mi'; write 512m"),
         ("mem_limit: 512", "a bare number counts bytes"),
         ("mem_limit: [1]", "a text or number is needed"),
         ("cpus: 0.001", "too few"),

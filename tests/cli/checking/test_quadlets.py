@@ -37,7 +37,7 @@ def test_what_quadlet_takes_passes(check, lines):
 @pytest.mark.parametrize(
     ("lines", "cause"),
     [
-        ("PodmanArgs=--memory=256Mi", "'256Mi' is not a size that Podman reads; write 512m or 2g"),
+        ("PodmanArgs=--memory=256Mi", "Podman 5 and Docker Compose refuse the size '256Mi'; write 256m"),
         ("PodmanArgs=--memory=${GATE_NO:-64m}", "systemd fills in only ${NAME}"),
         ("PodmanArgs=--memory=$GATE_NO", "systemd fills in only ${NAME}"),
         ("PodmanArgs=--memory=${GATE_NO}", "set it with Environment="),
