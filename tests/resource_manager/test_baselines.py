@@ -165,6 +165,19 @@ def test_other_increases_remain_drift(bench, actions, report):
     assert (bench.only(Reconcile).desired.cpu_limit, cpu(bench)) == (actions[-1][1], before)
 
 
+@pytest.mark.parametrize(
+    ("present", "started_at", "baseline", "desired"),
+    [(2000, 2, 1000, Limits(cpu_limit=1500)), (2000, 1, 2000, None), (1800, 2, 1800, None)],
+    ids=["a start brings it back", "the owner sets it again", "the owner sets another while it is stopped"],
+)
+def test_the_created_limit_is_no_owners_increase_at_a_start(bench, present, started_at, baseline, desired):
+    bench.snapshot(cam(1000))
+    scale(bench, AUTOMATIC, 1500)
+    bench.snapshot(cam(present, started_at=started_at))
+
+    assert (cpu(bench).value, bench.state().desired) == (baseline, desired)
+
+
 @pytest.mark.parametrize(("present", "baseline"), [(4000, 2000), (3500, 3500)])
 def test_podmans_value_from_before_an_instant_decrease_is_not_the_owners(bench, present, baseline):
     scale(bench, AUTOMATIC, 4000)

@@ -79,6 +79,9 @@ def _is_owners_increase(record: WorkloadRecord, name: str, unreported: Iterable[
     if baseline is None or baseline.manual or present is None or name in (record.unrecorded or Limits()).by_name:
         return False
     kind = KINDS[name]
+    created = (record.created_with or Limits()).number(name)
+    if record.confirmed_start != record.start and created and kind.same(created, present):
+        return False  # A start brings back the created limit, which its owner may have lowered since.
     must_exceed = [baseline.value, record.desired_limits.number(name)]
     synchronized = (record.synchronized or Limits()).number(name)
     if record.confirmed_start != record.start or record.confirmed_generation < record.generation:
