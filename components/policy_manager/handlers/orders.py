@@ -34,8 +34,8 @@ class Orders:
     """Carries out the orders of the present connection, and tells new orders from old ones.
 
     A connection begins with a *backlog*: what the broker has queued and retained. It ends when PolicyManager
-    receives its own `ControlState` back. But MQTT keeps the order only within a topic. So old orders are still
-    expected on each topic until the copy that PolicyManager then publishes there has come back too.
+    receives its own `ControlState` back. But MQTT keeps the order only within a topic, and may deliver a message
+    twice. So a copy is also old if it arrives ahead of the newest one that PolicyManager has published there.
     """
 
     def __init__(self, state: PolicyState) -> None:
@@ -47,8 +47,8 @@ class Orders:
         """The orders that were taken from the backlog."""
         self._retained: set[type[Message]] = set()
         """The kinds of order for which the backlog had any message."""
-        self._restored: dict[type[Message], str] = {}
-        """By kind of order, the id of the copy that was published at the end of the backlog."""
+        self._newest_copies: dict[type[Message], str] = {}
+        """By kind of order, the id of the last copy that was published."""
         self._known_revision = 0
         """The revision in force when the backlog began."""
         self._stored_revision = 0
@@ -60,7 +60,6 @@ class Orders:
         self._in_backlog = True
         self._backlog = []
         self._retained = set()
-        self._restored = {}
         self._own_deletions = self._stored_revision = 0
         self._known_revision = self._state.control.revision
 
@@ -81,11 +80,12 @@ class Orders:
         if self._is_echo(order):
             return
         self._retained.add(type(order))
-        may_be_old = self._in_backlog or self._awaits_restored(type(order))
-        if may_be_old and (is_copy(order) or self._was_taken(order)):
+        if self._in_backlog and (is_copy(order) or self._was_taken(order)):
+            return
+        if is_copy(order) and self._newest_copies.get(type(order)) in self._unechoed:
             return
         self._take(order, work)
-        work.out.append(self._own(order, work))
+        self._publish_copy(order, work)
 
     def on_deletion(self, deletion: Cleared, work: Work) -> None:
         """End the mode or all pauses, if somebody has deleted their topic."""
@@ -180,22 +180,18 @@ class Orders:
         """Make both topics say what is in force. The broker may have lost them, or gone back to old ones."""
         control = self._state.control
         if control.mode is not None:
-            self._restore(VehicleMode(mode=control.mode, wire=Wire.JSON), work)
+            self._publish_copy(VehicleMode(mode=control.mode, wire=Wire.JSON), work)
         elif VehicleMode in self._retained:
             self._own_deletions += 1
             work.out.append(Cleared(VehicleMode, {}))
         if control.pauses or ScalingControl in self._retained:
             last = control.pauses[-1] if control.pauses else Pause(paused=False)
-            self._restore(ScalingControl(**vars(last), wire=Wire.JSON), work)
+            self._publish_copy(ScalingControl(**vars(last), wire=Wire.JSON), work)
 
-    def _restore(self, order: VehicleMode | ScalingControl, work: Work) -> None:
+    def _publish_copy(self, order: VehicleMode | ScalingControl, work: Work) -> None:
         copy = self._own(order, work)
-        self._restored[type(order)] = copy.id
+        self._newest_copies[type(order)] = copy.id
         work.out.append(copy)
-
-    def _awaits_restored(self, kind: type[Message]) -> bool:
-        """Return whether the copy from the end of the backlog has yet to come back."""
-        return kind in self._restored and self._restored[kind] in self._unechoed
 
     def _own[Own: Message](self, message: Own, work: Work) -> Own:
         """Sign a message as PolicyManager's own, and expect it to come back from the broker."""

@@ -1,4 +1,4 @@
-"""A broker keeps the order only within a topic, so an old copy of an order can arrive after the backlog."""
+"""An old copy of an order can arrive after the backlog, or for a second time."""
 
 import uuid
 
@@ -49,3 +49,15 @@ def test_a_copy_is_old_until_the_own_one_has_come_back_on_its_topic(driver, old,
     driver.deliver(restored)
     driver.deliver(old_copy)  # Now somebody must have published it again.
     assert in_force(driver) == under_old
+
+
+@pytest.mark.parametrize(("old", "new"), [PAUSES, MODES], ids=["pause", "mode"])
+def test_a_copy_that_is_delivered_twice_undoes_no_later_order(driver, old, new):
+    driver.deliver(old)
+    old_copy = driver.only(type(old))
+    driver.deliver(new)
+    under_new = in_force(driver)
+
+    driver.deliver(old_copy)
+    driver.deliver(old_copy)
+    assert in_force(driver) == under_new
