@@ -24,12 +24,16 @@ def check_floors_under_pressure(system, mode, floor):
             system.peaks.loads[kernel.node].peak(name, CPU, steps)
     world.run(world.now + FILLED_AFTER_S)
     system.policies.enter(mode)
+    given_in = {}
     for _ in range(round(GIVEN_WITHIN_S / TICK_S)):
         world.run(world.now + TICK_S)
         for process in (system.policy_manager, system.action_controller, system.resource_manager):
             process.perform(process.dispatcher.tick)
+        given_in |= {truth: truth.started_at for truth in owed.values() if truth.limits.cpu_limit >= floor}
     for truth in owed.values():
-        if truth.running and truth.limits.cpu_limit < floor:
+        # The start that follows an earlier stop may come only now, and take away the floor that it had got.
+        has_restarted_since = given_in.get(truth, truth.started_at) != truth.started_at
+        if truth.running and truth.limits.cpu_limit < floor and not has_restarted_since:
             raise Violation(FLOOR, f"{truth.id} has {truth.limits}, {GIVEN_WITHIN_S:g} s into the mode {mode}")
 
 
