@@ -84,6 +84,8 @@ def _loads(system, kernel, rng):
         return {}
     permit = permits.possible[kernel.node][-1]
     bounds = {one.runtime_id: one for one in permit.workloads if one.least_cpu and one.most.cpu_limit}
+    # A job has a maximum only while an event calls it late, and these loads cause no such event.
+    bounds = {runtime_id: one for runtime_id, one in bounds.items() if not (one.cpu and one.cpu.job)}
     services = {one.name: bounds[one.id] for one in running if one.id in bounds}
     others = sum(one.limits.cpu_limit for one in running if one.name not in services)
     extra = permit.ceiling.cpu - others - sum(one.least_cpu for one in services.values())
