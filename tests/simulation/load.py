@@ -60,6 +60,15 @@ class Load:
             truth.growth_mib_s = mib_s
             self._world.after(GROWTH_STEP_S, self._step, truth, truth.used_since, mib, lasts_s, 0)
 
+    def _is_donor_in_call(self):
+        """Whether a call keeps a container with unused memory from giving it."""
+        return any(
+            one.running
+            and one.usage.memory < (one.limits.memory_limit or 0)
+            and self._survival.is_in_call(self._kernel, one, brakes.REACTION_S)
+            for one in self._kernel.containers_by_name.values()
+        )
+
     def _step(self, truth, began_at, mib, lasts_s, owed_looks, braked=(0, 0.0)):
         """`owed_looks`: for how many looks in a row the node has had room for this growth.
 
@@ -73,7 +82,7 @@ class Load:
         trips, used = high.trips(), high.charge(truth.usage.memory, wanted, self._world.now, brakes.STEP_MIB)
         lost_mib, held_s = (unbraked - used, held_s + GROWTH_STEP_S) if used < wanted else (lost_mib, 0.0)
         in_call = self._survival.is_in_call(self._kernel, truth, brakes.REACTION_S)
-        brakes.must_be_brief(truth, held_s, in_call=in_call)
+        brakes.must_be_brief(truth, held_s, in_call=in_call or (held_s > 0 and self._is_donor_in_call()))
         truth.usage = Amount(cpu=truth.usage.cpu, memory=used)
         if truth.exceeds_its_limit:
             seen_at = truth.changed_at + (UNANNOUNCED_S if MEMORY in truth.by_hand else 0)

@@ -53,6 +53,8 @@ class Run:
         self.awaited: AwaitedRaise | None = None
         self.applied_start_limits: set[int] = set()
         self.brake: Brake | None = None
+        self.called_donors: list[str] = []
+        """The neighbours that would have covered its last memory need, if a call had not claimed their limits."""
 
     def is_same_run(self, member: ContainerPermit) -> bool:
         """Return whether a member of a new permit is still this run."""

@@ -185,6 +185,41 @@ def test_a_slow_peak_keeps_it_while_a_neighbour_has_unused_memory(limit):
     assert used <= raised
 
 
+def beside_a_called_donor(node_mib=320, used=10):
+    node = Braked(node_mib=node_mib)
+    node.add("donor", memory=256, least={MEMORY: 64}).used = used
+    node.run(1)
+    node.claim("donor", cpu_shares=4096)
+    return node
+
+
+def test_it_holds_while_a_call_keeps_a_neighbour_from_giving():
+    node = beside_a_called_donor()
+    assert node.peak(160, 2) == (60, 64)
+    node.release("donor")
+    node.watcher.refresh()
+    used, limit = node.peak(160, 0.2)
+    assert used == 160 <= limit
+
+
+def test_a_neighbours_call_holds_nobody_who_can_have_free_memory():
+    assert beside_a_called_donor(node_mib=1024).peak(160, 0.05) == (160, 256)
+
+
+def test_a_neighbours_call_holds_nobody_if_that_neighbour_uses_its_memory():
+    node = beside_a_called_donor(used=244)
+    node.peak(62, 0.05)
+    assert node.high.level is None
+
+
+def test_a_neighbours_call_that_hangs_does_not_hold_for_ever():
+    node = beside_a_called_donor()
+    node.peak(62, CALL_S - 0.1)
+    assert node.high.level == 56
+    node.peak(62, 0.3)
+    assert node.high.level is None
+
+
 def test_a_start_does_not_see_it():
     node = Braked(started_at=Node().now)
     assert node.high.level is None

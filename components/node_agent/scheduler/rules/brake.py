@@ -6,6 +6,7 @@
    raise it is removed, and stays away for `AWAY_S`. So a full node, steady usage and page cache are not held.
 4. While a call to Podman or systemd may write the limit, a raise waits and the brake holds, for up to `CALL_S`.
    For such a raise the brake is set even below the total, and the kernel reclaims the page cache above it.
+   A need waits in the same way if only a call keeps a neighbour from giving the memory for it.
 5. The kernel does not wake a task when its brake moves. If that sleep could be long, a thaw ends it.
 6. No brake outlives its watcher, and an owner's own `memory.high` is left alone. The watcher's
    `kernel/brake_files.py` sees to both.

@@ -1,11 +1,12 @@
 """Gives the containers their brakes, and moves those as `rules/brake.py` says."""
 
+import math
 from collections.abc import Mapping
 
 from components.node_agent.scheduler import measuring, notes
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.meters.memory_meter import SHORTEST_PERIOD_S
-from components.node_agent.scheduler.plan import MEMORY
+from components.node_agent.scheduler.plan import MEMORY, WriteClaim
 from components.node_agent.scheduler.readings import Source, UnreadableError
 from components.node_agent.scheduler.rules.brake import Brake
 from components.node_agent.scheduler.run import Run
@@ -68,6 +69,14 @@ def notice_trip(look: Look, run: Run, total: float) -> None:
     look.state.unsettle_brake(run)
 
 
+def awaited_call(claims: Mapping[str, WriteClaim], run: Run, now: float) -> float | None:
+    """Return the `call` of rule 4. That of a neighbour counts like one that repeats the container's own limit."""
+    if call := notes.memory_in_call(claims, run.id, now):
+        return call
+    is_donor_called = any(notes.memory_in_call(claims, donor, now) for donor in run.called_donors)
+    return math.inf if is_donor_called else None
+
+
 def settle_all(look: Look) -> None:
     """Settle the brake of each container whose memory was read or changed in this look."""
     for run in look.state.unsettled.values():
@@ -83,7 +92,7 @@ def _settle(look: Look, run: Run, brake: Brake) -> None:
     except UnreadableError:
         look.writes.append(brake.release(look.now))
         return
-    call = notes.memory_in_call(look.readings.claims, run.id, look.now)
+    call = awaited_call(look.readings.claims, run, look.now)
     write = brake.settle(total, run.memory.limit, run.member.memory.maximum or 0, call, look.now)
     if write:
         look.writes.append(write)

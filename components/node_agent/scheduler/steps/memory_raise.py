@@ -4,7 +4,6 @@ import math
 from collections.abc import Mapping
 
 from components.capacity.room import Bound
-from components.node_agent.scheduler import notes
 from components.node_agent.scheduler.ledger import Ledger
 from components.node_agent.scheduler.look import Look
 from components.node_agent.scheduler.plan import MEMORY
@@ -15,6 +14,7 @@ from components.node_agent.scheduler.rules.proposals import STANDS_S
 from components.node_agent.scheduler.rules.refusals import refusal_of
 from components.node_agent.scheduler.rules.room import Holder, Offer
 from components.node_agent.scheduler.run import AwaitedRaise, Run
+from components.node_agent.scheduler.steps.brakes import awaited_call
 from components.node_agent.scheduler.writes import Change, Evidence
 from schemas.limit_status import Rule
 from schemas.proposals import Purpose
@@ -28,9 +28,13 @@ def raise_memory(look: Look, run: Run, need: MemoryNeed, rule: Rule) -> None:
 
 def _raise_unless_held(look: Look, run: Run, need: MemoryNeed, rule: Rule, may_set_brake: bool = True) -> None:
     ledger = Ledger(look, MEMORY, rule)
+    limit = ledger.limit(run.id)
+    if not limit:
+        return
+    run.called_donors = _called_donors(ledger, run, limit, need)
 
     # A call to Podman would overwrite the raise, and kill a container that has used it. So the brake holds it.
-    call = notes.memory_in_call(ledger.shared["claims"], run.id, look.now)
+    call = awaited_call(ledger.shared["claims"], run, look.now)
     if call and run.brake:
         write = run.brake.set_for_call(run.memory.used, run.memory.limit, call, look.now)
         if write and may_set_brake:
@@ -40,11 +44,15 @@ def _raise_unless_held(look: Look, run: Run, need: MemoryNeed, rule: Rule, may_s
         if run.brake.can_hold(look.now):
             return
 
-    limit = ledger.limit(run.id)
-    if not limit:
-        return
     _MemoryRaise(ledger, run, limit, need).plan()
     _write_changes(ledger, run, need)
+
+
+def _called_donors(ledger: Ledger, run: Run, limit: int, need: MemoryNeed) -> list[str]:
+    """Return the neighbours for whose calls a need with a brake is to wait."""
+    if run.brake is None or need.needed <= limit or not ledger.shared["claims"] or ledger.is_claimed(run.id):
+        return []
+    return _MemoryRaise(ledger, run, limit, need).called_donors()
 
 
 def return_margin(look: Look, run: Run, safe_limit: int) -> None:
@@ -78,7 +86,7 @@ def _remember_raise(look: Look, run: Run, need: MemoryNeed) -> None:
     state.drift.memory_peak_at = look.now
     run.early_return.raised()
     if run.brake:
-        is_held = run.brake.can_hold(look.now) and notes.memory_in_call(look.readings.claims, run.id, look.now)
+        is_held = run.brake.can_hold(look.now) and awaited_call(look.readings.claims, run, look.now)
         run.brake.waiting_raise = need if is_held else None
 
 
@@ -135,6 +143,24 @@ class _MemoryRaise:
         if self._raise_to_what_fits() < self._wanted:
             holders = self._neighbours.holders(self._id, self._member.priority)
             self._take_at_once(self._wanted, self._written_offers(holders))
+
+    def called_donors(self) -> list[str]:
+        """Return the claimed neighbours with unused raises, if the need fits with those and not without them."""
+        needed = min(self._need.needed, self._wanted)
+        if self._neighbours.budget.attainable(self._id) >= needed:
+            return []
+        offers = self._written_offers(self._neighbours.holders(self._id, self._member.priority))
+        if self._neighbours.budget_after(offers).attainable(self._id) >= needed:
+            return []
+        later = []
+        for container_id, member in self._neighbours.budget.members.items():
+            bounds = member.memory
+            if bounds.floor is None or bounds.proposes or not self._ledger.is_claimed(container_id):
+                continue
+            if kept := self._neighbours.kept_by(container_id):
+                later.append(Offer(container_id, max(kept, bounds.floor)))
+        fits_later = self._neighbours.budget_after([*offers, *later]).attainable(self._id) >= needed
+        return [offer.container_id for offer in later] if fits_later else []
 
     def _take_margins(self) -> None:
         """Apply rule 4 of `rules/memory_rule.py`."""
