@@ -5,6 +5,7 @@ from contextlib import closing
 from components.dashboard.picture import timeline_row
 from components.views.findings.attention import attention
 from components.views.tables.timeline import Timelines
+from components.views.words.steps import step_of
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason, TaskState
 from schemas.limits import Limits
 from schemas.message import Message
@@ -69,6 +70,11 @@ def test_the_full_node_is_the_reason_and_not_the_cooldown_after_it() -> None:
         "cam · hpc-1 · its latency is 130 ms (threshold 100) · CPU 1 → 1.8 of 2 asked · "
         "stuck: no CPU left on its node"
     )
+
+
+def test_the_step_of_a_wait_in_vain_says_what_was_lacking():
+    _, final = scaling("a", 1800, 2000, Reason.EXPIRED, f"no room came within 60 s: {LACK}")
+    assert step_of(final).text.startswith("no CPU left on its node (no room came within 60 s: needs 0.2 more CPU")
 
 
 def test_a_viewer_that_starts_late_learns_that_reason_too() -> None:

@@ -6,7 +6,7 @@ from components.wording.limits import for_people
 from schemas.enums import Reason
 
 _WITH_INTERNAL_MESSAGES: Final = (Reason.SUPERSEDED, Reason.EXPIRED, Reason.ID_REUSED)
-"""The messages of these reasons name generations and ids, which mean nothing to a user."""
+"""The messages of these reasons name generations and ids, which would only clutter a list."""
 
 
 def explain_reason(reason: Reason | None, message: str | None) -> str:
@@ -22,8 +22,11 @@ def explain_reason(reason: Reason | None, message: str | None) -> str:
 
 
 def reason_in_a_sentence(reason: Reason | None, message: str | None) -> str:
-    """Return the message of a refusal in the user's units, or what the reason means if that says more."""
-    if reason is not None and (not message or reason in _WITH_INTERNAL_MESSAGES):
+    """Return the message of a refusal in the user's units, or what the reason means if there is no message.
+
+    This answers the person who has asked, so it keeps each message. One reason can have several remedies.
+    """
+    if reason is not None and not message:
         return reason.short
     return for_people(message or "")
 

@@ -10,6 +10,7 @@ from components.views.words.decisions import (
     is_observed,
     proposal_of,
     result_of,
+    root_reason,
     usual_motive,
     verdict_of,
     why_of,
@@ -215,7 +216,8 @@ def step_of(message: ChainMessage) -> Step:
 
 
 def _words(message: ChainMessage) -> _Words:
-    why = explain_reason(getattr(message, "reason", None), getattr(message, "message", None))
+    reason = root_reason(message) if isinstance(message, ScalingStatus) else getattr(message, "reason", None)
+    why = explain_reason(reason, getattr(message, "message", None))
     if isinstance(message, InstantChange):
         return *describe_instant(as_status(message, 0)), Level.GOOD
     if isinstance(message, _Performance):

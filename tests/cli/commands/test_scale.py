@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from schemas.codec import decode, encode
-from schemas.enums import ActionOutcome, Phase, TaskState
+from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.limits import Limits
 from schemas.message import Wire
 from schemas.messages.scaling import ScalingAction, ScalingStatus
@@ -170,6 +170,25 @@ def test_the_exit_code_tells_a_script_how_it_ended(
 
     assert result.exit_code == code
     assert outcome in result.stdout
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "told"),
+    [
+        (Reason.EXPIRED, "no capacity became free: cam holds 1500m", "no capacity became free: cam holds 1.5"),
+        (Reason.SUPERSEDED, "it was released", "it was released"),
+        (Reason.EXPIRED, "", "it came too late"),
+    ],
+)
+def test_a_refusal_keeps_its_particulars_whatever_its_reason(alone, broker, reason, message, told):
+    def refuse(action):
+        final = status_of(action, Phase.DONE, ActionOutcome.REJECTED)
+        return [final.model_copy(update={"reason": reason, "message": message})]
+
+    with controller(broker, refuse):
+        result = alone.cli("scale", "web", "--node", NODE, "--cpu", "1", "--on-shortage", "wait")
+
+    assert f"REJECTED: {told}" in result.stdout
 
 
 def test_options_reach_the_action(alone: Configuration, broker: RunningBroker) -> None:
