@@ -194,17 +194,24 @@ class SharedPool:
     def install(self, plan: Plan, *, stand_by: bool = False) -> None:
         """Replace the plan. The watcher is started only when it has something to watch, or must `stand_by`."""
         with self._files():
-            self.maximums = {}  # If the plan cannot be stored, no limit counts as watched.
-            if self._early_claims:
-                self._pool.transact_without_plan(self._store_early_claims)
-            self._in_use = True
-            self._early_claims = {}
-            self._pool.install(plan, self._clock())
-            self.maximums = _written_maximums(plan)
+            maximums: Mapping[str, Amounts] = {}  # If the plan cannot be stored, no limit counts as watched.
+            try:
+                self._store_plan(plan)
+                maximums = _written_maximums(plan)
+            finally:
+                # Other threads read this without the lock, so it must never be empty in between.
+                self.maximums = maximums
             self.revertible &= self.maximums.keys()
         if self.maximums or stand_by or any("ranges" in member for member in plan["members"].values()):
             self._watcher.start()
         self._watcher.wake()
+
+    def _store_plan(self, plan: Plan) -> None:
+        if self._early_claims:
+            self._pool.transact_without_plan(self._store_early_claims)
+        self._in_use = True
+        self._early_claims = {}
+        self._pool.install(plan, self._clock())
 
     def _store_early_claims(self, state: State) -> None:
         state["claims"] |= self._early_claims

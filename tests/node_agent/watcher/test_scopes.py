@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from components.node_agent.errors import QueryFailedError
 from components.node_agent.permit.scopes import RETRY_S, Scopes
 from components.node_agent.scheduler.meters.memory_meter import STEADY_S
 from components.node_agent.scheduler.plan import CPU, MEMORY
@@ -70,3 +71,26 @@ def test_a_call_for_the_cpu_waits_too_because_systemd_writes_all_limits():
     assert systemd.given == []
     systemd.wait(STEADY_S + 2 * RETRY_S)
     assert systemd.given == [{CPU: app.limits[CPU]}]
+
+
+def test_a_scope_gets_the_maximum_also_while_a_plan_is_stored(monkeypatch):
+    """With no maximum, the scope would get the present limit, and the watcher's next raise would be undone."""
+    node = Node(memory=600)
+    node.add("app")
+    maximum = node.agent.highest("app")
+    during = []
+    pool = node.agent._pool
+    monkeypatch.setattr(pool, "install", lambda *_: during.append(node.agent.highest("app")))
+    node.agent.install(pool.plan)
+    assert during == [maximum]
+    assert maximum.memory_limit > 64
+
+
+def test_no_limit_counts_as_watched_if_the_plan_cannot_be_stored(monkeypatch):
+    node = Node(memory=600)
+    node.add("app")
+    pool = node.agent._pool
+    monkeypatch.setattr(pool, "install", Mock(side_effect=OSError("no space left")))
+    with pytest.raises(QueryFailedError):
+        node.agent.install(pool.plan)
+    assert not node.agent.is_watched(running("app"), MEMORY)
