@@ -139,7 +139,9 @@ def test_recommend_keeps_what_was_observed(stored, migrated):
     if migrated:
         stored.migrate()
     then = by_key(stored.answers["recommend"]["workloads"], "workload_id")
-    now = by_key(stored.ask("recommend", "--fixed")["workloads"], "workload_id")
+    knew_only_fixed_limits = numbers(stored.version) < numbers("0.13.0")
+    options = ["--fixed"] if knew_only_fixed_limits else []
+    now = by_key(stored.ask("recommend", *options)["workloads"], "workload_id")
     assert by_key(stored.ask("recommend")["workloads"], "workload_id").keys() == now.keys()
     if stored.version == "0.2.0":  # it advised more memory for the same usage
         assert all(now[name]["recommended"].keys() >= then[name]["recommended"].keys() for name in then)
