@@ -40,14 +40,19 @@ def test_the_next_run_of_a_killed_job_gets_more(client, box):
     )
     wait_for(lambda: "1+0 records" in logs(again), "it has done its work", 60)
     assert again.memory >= 64 * 2**20
-    assert raised_for_kills(client, job.name) == {64}
+    assert raised_for_kills(client, job.name) <= {64}
 
 
 def raised_for_kills(client, name):
-    """The forecast may add a raise of its own, because one large allocation looks like a steep peak."""
-    statuses = [body for body in client.heard("scaling/status") if body["workload_id"] == name]
-    for_events = [body for body in statuses if body.get("cause", {}).get("event_id") and "target" in body]
-    return {body["target"]["memory_limit"] for body in for_events if "memory_limit" in body["target"]}
+    """Return the memory limits that were asked for, without those of the forecast.
+
+    One large allocation looks like a steep peak, if the watcher happens to see it. So the forecast may ask for a
+    raise before the kill is reported, or add one in the run that survives, and then as a part of the kill's event.
+    """
+    actions = [body for body in client.heard("scaling/action") if body["workload_id"] == name]
+    assert actions
+    for_kills = [body for body in actions if "grew so fast" not in body["cause"]["message"]]
+    return {body["target"]["memory_limit"] for body in for_kills if "memory_limit" in body["target"]}
 
 
 def logs(box):
@@ -63,11 +68,11 @@ def test_a_quick_crash_loop_raises_an_event_and_is_raised_only_once(client, box)
         client.await_message(f"metrics/{NODE}/node", since=client.mark())
     assert told(client, loop.name)["oom_kills"] >= 1
     assert loop.memory >= 64 * 2**20
-    assert raised_for_kills(client, loop.name) == {64}
+    assert raised_for_kills(client, loop.name) <= {64}
 
 
 def test_a_crash_loop_that_needs_two_raises_gets_them_before_its_restarts_run_out(client, box):
     script = f"/bin/busybox sleep 0.3; {NEEDS_40_MIB} && exec /bin/busybox sleep 99"
     loop = box("oom-twice", "sh", "-c", script, memory_mib=16, options=["--restart", "on-failure:5"])
     wait_for(lambda: "1+0 records" in logs(loop), "a run survives", 60)
-    assert loop.memory == 64 * 2**20
+    assert loop.memory == 64 * 2**20, "that is its maximum"
