@@ -59,10 +59,10 @@ def logs(box):
     return "".join(file.read_text() for file in box.podman.directory.glob(f"root/*/{box.id}/userdata/ctr.log"))
 
 
-def test_a_quick_crash_loop_raises_an_event_and_is_raised_only_once(client, box):
+def test_a_quick_crash_loop_is_reported_and_is_raised_only_once(client, box):
+    """There is no event if the forecast's raise is in force by the time that the kill is reported."""
     script = f"/bin/busybox sleep 0.3; {NEEDS_40_MIB} && exec /bin/busybox sleep 99"
     loop = box("oom-loop", "sh", "-c", script, memory_mib=32, options=["--restart", "on-failure:5"])
-    client.await_message("perf/degraded", lambda body: body["workload_id"] == loop.name, timeout_s=60)
     wait_for(lambda: "1+0 records" in logs(loop), "a run survives", 60)
     for _ in range(3):
         client.await_message(f"metrics/{NODE}/node", since=client.mark())
